@@ -33,23 +33,20 @@ PACKAGING_PACKAGES=(build-essential debhelper "${MANUAL_PACKAGES[@]}")
 CLANG_PACKAGES=(clang-22 libclang-rt-22-dev llvm-22 lld-22)
 INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser clang-22 musl-dev binutils-aarch64-linux-gnu
 	libc6-dev-arm64-cross "libgcc-$DEBIAN_GCC-dev-arm64-cross" qemu-user systemd-container dbus libnss-systemd)
-LINT_PACKAGES=(clang-format-22 clang-tidy-22 flake8 mypy shellcheck)
+LINT_PACKAGES=(clang-format-22 clang-tidy-22 shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
-	e2fsprogs xfsprogs git locales xz-utils
-	python3-cryptography python3-h2 python3-jsonschema python3-kazoo python3-yaml)
+	e2fsprogs xfsprogs git locales xz-utils)
 # For the suite interop: other projects' servers and clients.
 INTEROP_PACKAGES=(chromium chromium-driver libnss3-tools
 	prometheus libjetty9-java libjackson2-databind-java
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
-	python3-pure-sasl python3-kerberos zookeeper default-jdk-headless
-	libcurator-recipes-java libyaml-snake-java golang-go golang-github-samuel-go-zookeeper-dev
-	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni haproxy
-	python3-etcd3gw runsc gpg gpg-agent gpgconf openssh-client tmux make rsync sudo "${MANUAL_PACKAGES[@]}")
+	zookeeper libcurator-recipes-java libyaml-snake-java etcd-server etcd-client haproxy
+	runsc gpg gpg-agent gpgconf openssh-client tmux make rsync sudo "${MANUAL_PACKAGES[@]}")
 HOSTS_PACKAGES=(systemd-container debootstrap iproute2 podman crun iptables
 	containerd runc containernetworking-plugins conntrack)
-APPS_PACKAGES=(nginx-light postgresql strace clickhouse-server maven python3-pip openssh-server sccache)
+APPS_PACKAGES=(nginx-light postgresql strace clickhouse-server openssh-server sccache)
 # The services that those packages start. The tests only need their programs.
-declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
+declare -A SERVICES=([etcd-server]=etcd [prometheus]=prometheus [krb5-kdc]=krb5-kdc
 	[nginx-light]=nginx [haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql
 	[containerd]=containerd [clickhouse-server]=clickhouse-server [openssh-server]=ssh)
 
@@ -205,7 +202,6 @@ set_up_sanitized() {
 	CC=$(compiler clang) CC_LD=lld set_up "build-$1" -Dwerror=true "-Db_sanitize=$sanitizers" -Db_lundef=false \
 		"-Dchecks=$checks" -Doptimization=0 -Dc_args=-gline-tables-only
 }
-build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }
 
 # A report of a sanitizer ends its program with an error.
 # An allocation that cannot be is our own error's business, which a test looks for.
@@ -213,11 +209,11 @@ export ASAN_OPTIONS=${ASAN_OPTIONS:-abort_on_error=1:detect_stack_use_after_retu
 export UBSAN_OPTIONS=${UBSAN_OPTIONS:-halt_on_error=1:abort_on_error=1:print_stacktrace=1}
 export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1:allocator_may_return_null=1}
 
-# Which of the sanitizers' builds run which tests; the rest says nothing new there, or is too slow.
-ADDRESS_TESTS=(--no-suite={long,apps,ci,interop,tidy,big,store,tsan})
-THREAD_TESTS=(--suite={tsan,threads})
-# All that run the programs; not what reads sources and pages, nor what takes hours in any build.
-ALL_TESTS=(--no-suite={long,apps,ci,tidy})
+# What suits each sanitizer: meson's options, and the markers for pytest. The rest says nothing new there, or is too slow.
+ADDRESS_TESTS=(--no-suite={long,no_asan})
+ADDRESS_MARKERS='not (long or apps or hosts or install or interop or no_asan)'
+THREAD_TESTS=(--suite=threads)
+THREAD_MARKERS=threads
 
 # targets_of_tests DIRECTORY OPTION...: the ninja targets that the tests depend on which these options of
 # `meson test` select. Each is --suite=NAME or --no-suite=NAME.

@@ -1,19 +1,14 @@
-# shellcheck shell=bash disable=SC2154,SC2034 # a part of tools/test; selections are read by name
+# shellcheck shell=bash disable=SC2154 # a part of tools/test
 # tools/test --release and --long. They have the same stages, of which the first, the gate, runs a selection. Each stage
 # has a log, to which every run adds its results.
 STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
 
-# The gate has 150 minutes on two cores, and docs/internals/testing.md gives each stage's share. To add a test here,
-# take another out. It must be in one of its stage's suites, below; tests/tidy checks only that it exists.
-hosts_selection=(hosts-first_year hosts-backups hosts-member_incidents hosts-setup_advice hosts-library
-	hosts-chart-short)
-apps_selection=(vault kubernetes consul_programs consul_differential etcd-3.5-differential differential recipes-mixed
-	migrating kafka-upgrade solr-upgrade)
-address_selection=(api backup accounts etcd-auth undo-model members kill9-state ensemble-spaces)
-thread_selection=(crowd test_peers api backup members audit history-file consul-port workers drain)
+# The gate has 150 minutes on two cores, and docs/internals/testing.md gives each stage's share. To add a test, take
+# another out. Those of pytest have the marker gate, with their stage. Those of meson stand here, and must be in one of
+# their stage's suites; tests/tidy checks only that they exist.
+thread_selection=(test_peers)
 long_selection=('sim fresh seeds')
-sweeps=(test_db_rot test_log-long test_start-long 'sim raft long' full-disk-all power-cut-all setup-power-cut
-	restore-script-all)
+sweeps=(test_db_rot test_log-long test_start-long 'sim raft long')
 
 is_gate() { [[ $kind == release ]]; }
 
@@ -23,11 +18,14 @@ resume_tests() {
 	logs+=("$1/meson-logs/$log_prefix-$2.json")
 }
 
-# resume_selection DIRECTORY LOG JOBS OPTION...: the same, but the gate runs only those in the stage's selection.
-resume_selection() {
-	local -n selection=${stage}_selection
-	if is_gate; then resume_tests "$@" "${selection[@]}"; else resume_tests "$@"; fi
+# resume_pytest DIRECTORY LOG JOBS MARKERS [OPTION...]: the same for pytest.
+resume_pytest() {
+	run_pytest "$1" "$log_prefix-$2-pytest" "$4" "--jobs=$3" "${@:5}"
+	logs+=("$1/meson-logs/$log_prefix-$2-pytest.json")
 }
+
+# selected MARKERS: prints them, or for the gate its selection for this stage.
+selected() { if is_gate; then say "gate(stage='$stage')"; else say "$1"; fi; }
 
 # resume_step COMMAND...
 resume_step() {
@@ -37,7 +35,7 @@ resume_step() {
 
 skip_stage() {
 	expect_logs "$gcc_build" "skipped-$stage"
-	printf '{"name": "%s", "result": "SKIP", "stdout": "SKIPPED: %s"}\n' "$stage" "$1" >"${logs[-1]}"
+	printf '{"name": "%s", "result": "SKIP", "skips": [["", "%s"]]}\n' "$stage" "$1" >"${logs[-1]}"
 }
 
 # measure_bad_days COUNT OPTION...: beside that many of the last releases.
@@ -46,51 +44,55 @@ measure_bad_days() {
 	mapfile -t versions < <(tail -n "$1" tests/proc/released/releases.txt | cut -d' ' -f1)
 	mapfile -t servers < <(build_releases "${versions[@]}")
 	((${#servers[@]} == $1)) || die "releases ${versions[*]} could not be built; that needs the git history"
-	tests/bench/bad_days.py --build "$gcc_build" "${@:2}" "${servers[@]}"
+	"$PYTHON" tests/bench/bad_days.py --build "$gcc_build" "${@:2}" "${servers[@]}"
 }
 
 # No earlier pass counts, since the files may have been built again.
 packages_stage() {
-	timed "$gcc_build" build-packages python3 -B tests/lib/python/shipped.py debian amd64 arm64
-	rm -f "$gcc_build/meson-logs/$log_prefix-packages.json"
-	resume_tests "$gcc_build" packages "$(nproc)" --suite=packages
+	timed "$gcc_build" build-packages "$PYTHON" tests/lib/python/shipped.py debian amd64 arm64
+	rm -f "$gcc_build/meson-logs/$log_prefix"-packages{,-pytest}.json
+	resume_tests "$gcc_build" packages 1 packages
+	resume_pytest "$gcc_build" packages "$(nproc)" 'install and long'
 }
 
 # For --long, this is every test that no other stage has, so that none can be left out.
 slow_stage() {
-	local suites=(--suite=slow)
-	is_gate || suites=(--no-suite={long,hosts,apps})
+	local suites=(--suite=slow) markers='slow and not (long or apps)'
+	is_gate || suites=(--no-suite=long) markers='not (long or hosts or apps)'
 	build_releases
-	resume_tests "$gcc_build" slow "$jobs" "${suites[@]}"
+	resume_pytest "$gcc_build" slow "$jobs" "$markers"
+	resume_tests "$gcc_build" slow "$(nproc)" "${suites[@]}"
 }
 
 # Each release takes the next part of every sweep, and keeps to it after a fix.
+next_part() { say $(($(grep -c '^[0-9]' tests/proc/released/releases.txt) + 1)); }
+
 parts_of_sweeps() {
-	local tests sweep releases
+	local tests sweep
 	tests=$(meson test -C "$gcc_build" --no-rebuild --list --suite=long)
-	releases=$(grep -c '^[0-9]' tests/proc/released/releases.txt)
 	for sweep in "${sweeps[@]}"; do
-		say "$sweep-$((releases % $(grep -cE "/ $sweep-[0-9]+$" <<<"$tests") + 1))"
+		say "$sweep-$((($(next_part) - 1) % $(grep -cE "/ $sweep-[0-9]+$" <<<"$tests") + 1))"
 	done
 }
 
 long_stage() {
-	local parts=()
+	local parts=() part=()
 	if is_gate; then
 		mapfile -t parts < <(parts_of_sweeps)
 		((${#parts[@]} == ${#sweeps[@]})) || die "$gcc_build lacks one of these sweeps: ${sweeps[*]}"
-		parts+=("${long_selection[@]}")
+		parts+=("${long_selection[@]}") part=("--part=$(next_part)")
 	else
 		build_releases 0.3.0 # or the tests would compile them beside the others
 	fi
-	resume_tests "$gcc_build" long "$jobs" --suite=long --no-suite=packages "${parts[@]}"
+	resume_pytest "$gcc_build" long "$jobs" "$(selected 'long and not install')" "${part[@]}"
+	resume_tests "$gcc_build" long "$jobs" --suite=long --no-suite=install "${parts[@]}"
 }
 
-# sanitized_tests LOG OPTION...
-sanitized_tests() {
+# sanitized_pytest MARKERS OPTION...: also builds for the tests of meson that the options select.
+sanitized_pytest() {
 	need_packages "${CLANG_PACKAGES[@]}"
-	{ set_up_sanitized "$stage" && build_for_tests "build-$stage" "${@:2}"; } || die "the build failed"
-	resume_selection "build-$stage" "$1" "$(($(nproc) + 1))" "${@:2}"
+	{ set_up_sanitized "$stage" && build_for_tests "build-$stage" "$@"; } || die "the build failed"
+	resume_pytest "build-$stage" "$stage" "$(($(nproc) + 1))" "$1"
 }
 
 # A seed must give the same run with either compiler.
@@ -104,12 +106,19 @@ same_simulation() {
 
 address_stage() {
 	if is_gate; then
-		sanitized_tests address --suite={threads,trials}
+		sanitized_pytest "gate(stage='address')" --suite=none
 	else
-		sanitized_tests address "${ADDRESS_TESTS[@]}"
-		sanitized_tests trials --suite=trials
+		sanitized_pytest "gate(stage='address') or $ADDRESS_MARKERS" "${ADDRESS_TESTS[@]}"
+		resume_tests build-address address "$(nproc)" "${ADDRESS_TESTS[@]}"
 		resume_step same_simulation
 	fi
+}
+
+thread_stage() {
+	local tests=("${THREAD_TESTS[@]}")
+	! is_gate || tests=("${thread_selection[@]}")
+	sanitized_pytest "$(selected "$THREAD_MARKERS")" "${THREAD_TESTS[@]}"
+	resume_tests build-thread thread "$(nproc)" "${tests[@]}"
 }
 
 fuzz_all() {
@@ -128,18 +137,17 @@ run_stage() {
 		skip_stage "it needs micromamba"
 	else
 		case $stage in
-		packages | slow | long | address) "${stage}_stage" ;;
+		packages | slow | long | address | thread) "${stage}_stage" ;;
 		hosts)
 			prepare_hosts
-			resume_selection "$gcc_build" hosts $jobs --suite=hosts
+			resume_pytest "$gcc_build" hosts $jobs "$(selected hosts)"
 			;;
 		apps)
 			prepare_apps
 			is_gate || export PANDO_REQUIRE_REGISTRIES=1
-			resume_selection "$gcc_build" apps "$(nproc)" --suite={jars,apps}
+			resume_pytest "$gcc_build" apps "$(nproc)" "$(selected 'apps or jars')"
 			;;
 		lint) BUILD=$gcc_build resume_step tools/lint ;;
-		thread) sanitized_tests thread "${THREAD_TESTS[@]}" ;;
 		fuzz) resume_step fuzz_all ;;
 		bad-days)
 			if is_gate; then
@@ -158,8 +166,7 @@ run_stages() {
 	for stage in "${stages[@]}"; do
 		[[ " ${STAGES[*]} " == *" $stage "* ]] || die "$stage: the stages are ${STAGES[*]}"
 	done
-	need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${INTEROP_PACKAGES[@]}" \
-		"${INSTALL_TEST_PACKAGES[@]}"
+	need_tests "${INTEROP_PACKAGES[@]}" "${INSTALL_TEST_PACKAGES[@]}"
 	{ set_up_strict && build_in "$gcc_build"; } || die "the build failed"
 	for stage in "${STAGES[@]}"; do
 		if [[ " ${stages[*]:-$stage} " == *" $stage "* ]]; then

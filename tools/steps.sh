@@ -1,21 +1,14 @@
 # shellcheck shell=bash disable=SC2034
 # What tools/test and .ci/run share: steps that leave a log of results, work in the background, and the totals.
 # Source it after tools/lib.sh.
+# shellcheck source=tools/python.sh
+. tools/python.sh
 exec </dev/null
 # A client or tool that is not installed is a failure, not a skip, where it could be installed.
 ! has_apt || export PANDO_REQUIRE_INTEROP=1
 
 gcc_build=${BUILD:-build}
 commit=$(git describe --always --dirty --abbrev=12 --exclude='*' 2>/dev/null) || commit=unknown
-
-# Tests that start real servers mostly wait, and have real timeouts. Builds use their idle time at low priority, but
-# the CPU-bound tests run after them. These suites tell the two kinds apart.
-server_suites=(fast proc client recipes interop)
-waiting_suites=("${server_suites[@]}" threads tsan)
-export PANDO_WAITING_SUITES="${waiting_suites[*]} hosts apps"
-waiting_tests=("${waiting_suites[@]/#/--suite=}")
-waiting_jobs=("--num-processes=$((2 * $(nproc) + 1))")
-cpu_bound_tests=("${waiting_suites[@]/#/--no-suite=}")
 
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 announce() { say "== [$(minutes $SECONDS)] $*"; }
@@ -42,10 +35,23 @@ expect_logs() {
 	done
 }
 
-# run_tests DIRECTORY LOG [TEST | --OPTION=VALUE]...: runs those that have not passed in this log.
+# run_tests DIRECTORY LOG [TEST | --OPTION=VALUE]...: runs those of meson that have not passed in this log.
 run_tests() {
 	timed "$1" "$2" tools/test_results.py run "$commit" "$1/meson-logs/$2.json" "${@:3}" ||
 		die "the tests of $1 could not be run"
+}
+
+# pytest_in DIRECTORY ARGUMENT...
+pytest_in() { BUILD=$1 "$PYTHON" -m pytest "${@:2}"; }
+
+# run_pytest DIRECTORY LOG MARKERS [OPTION...]: the same for pytest. Its tests start real servers and have real
+# timeouts. Builds use their idle time at low priority, but meson's tests, which fill the cores, run after them.
+run_pytest() {
+	local status=0
+	timed "$1" "$2" pytest_in "$1" --no-build "--results=$1/meson-logs/$2.json" "--commit=$commit" -m "$3" "${@:4}" ||
+		status=$?
+	# 1 says that a test has failed, which the log shows too.
+	((status <= 1)) || die "the tests of $1 could not be run"
 }
 
 # run_step DIRECTORY LOG COMMAND...: logs a command's status as if it were a test.
@@ -56,12 +62,18 @@ run_step() {
 }
 passed() { grep -qs '"OK"' "$1/meson-logs/$2.json"; }
 
-# build_for_tests DIRECTORY OPTION...: builds the programs, and only the tests that the options select.
+# build_for_tests DIRECTORY MARKERS OPTION...: builds the programs, and only what those tests of pytest and meson need.
 build_for_tests() {
 	local targets
-	targets=$(targets_of_tests "$@") || return
+	targets=$(targets_of_tests "$1" "${@:3}") || return
 	mapfile -t targets < <(printf '%s' "$targets")
-	ninja -C "$1" daemon/pandod tools/pando "${targets[@]}"
+	ninja -C "$1" daemon/pandod tools/pando "${targets[@]}" && pytest_in "$1" --build-only -qq -m "$2"
+}
+
+# need_tests PACKAGE...: installs what every test needs, and these.
+need_tests() {
+	need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "$@"
+	need_python test
 }
 
 # For CI and the release, which share a directory of their own.
@@ -69,7 +81,7 @@ set_up_strict() { CC=$(compiler gcc) set_up "$gcc_build" -Dtests=true -Dwerror=t
 
 # build_releases [VERSION...]: prints the paths of their servers, by default the last one's.
 # shellcheck disable=SC2120
-build_releases() { python3 -B tests/lib/python/releases.py "$@"; }
+build_releases() { "$PYTHON" tests/lib/python/releases.py "$@"; }
 
 # in_background FUNCTION: runs it at low priority. finish_background waits for it and prints its output.
 background=

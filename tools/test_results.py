@@ -1,26 +1,24 @@
 #!/usr/bin/env python3
-"""Runs `meson test` and reads its logs, for tools/steps.sh.
+"""Runs `meson test`, and reads its logs and those of pytest's --results, for tools/steps.sh.
 
     test_results.py run COMMIT LOG WORD...     runs the selected tests that the log lacks a pass of
     test_results.py totals COMMIT LOG...       what did not pass, was skipped or is from another commit, and the totals
 
 A log may hold several runs, and a test's last result counts. A word is a test's name, or meson's --OPTION=VALUE.
-The suites in PANDO_WAITING_SUITES have real timeouts, so the other tests, which fill the cores, run after them.
 """
 
-import itertools
 import json
-import os
 import pathlib
 import re
 import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterable
+from typing import Any
 
 PASSED = ("OK", "EXPECTEDFAIL")
-SKIP_LINE = re.compile(r"^ok \d+ - (.*) # SKIP (.*)|^SKIPPED: (.*)", re.M)
-Result = dict[str, str]
+SKIP_LINE = re.compile(r"^SKIPPED: (.*)", re.M)  # of a test in shell
+Result = dict[str, Any]
 
 
 def bare_name(name: str) -> str:
@@ -48,8 +46,8 @@ def report(title: str, result: Result) -> str:
             print("    | " + line[:200])
         return "failed"
     cases: dict[str, list[str]] = {}
-    for case, reason, reason_for_all in SKIP_LINE.findall(output):
-        cases.setdefault(reason or reason_for_all, []).append(case)
+    for case, reason in [*result.get("skips", []), *(("", reason) for reason in SKIP_LINE.findall(output))]:
+        cases.setdefault(reason, []).append(case)
     for reason, names in cases.items():
         which = names[0] if len(names) == 1 else f"{len(names)} cases"
         print(f"skipped: {title}{', ' if which else ''}{which}: {reason}")
@@ -101,12 +99,9 @@ def run(commit: str, log: pathlib.Path, words: list[str]) -> None:
     names = [name for name in names if earlier.get(name) not in PASSED]
     # Each counts as failed until it has a result, in case meson ends early.
     append(log, ({"name": name, "result": "NOT RUN", "commit": commit} for name in names))
-    waiting_suites = {"pando:" + suite for suite in os.environ["PANDO_WAITING_SUITES"].split()}
-    waiting = {test["name"] for test in json.loads((log.parents[1] / "meson-info/intro-tests.json").read_bytes())
-               if waiting_suites.intersection(test["suite"])}
-    options = [word for word in words if word.startswith("--")]
-    for _, group in itertools.groupby(sorted(names, key=waiting.__contains__, reverse=True), waiting.__contains__):
-        subprocess.run([*meson, "--print-errorlogs", "--logbase", last.stem, *options, *group], check=False)
+    if names:
+        options = [word for word in words if word.startswith("--")]
+        subprocess.run([*meson, "--print-errorlogs", "--logbase", last.stem, *options, *names], check=False)
         keep_results(log, last)
 
 

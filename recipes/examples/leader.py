@@ -12,10 +12,10 @@ import ssl
 import sys
 import time
 
-from kazoo.client import KazooClient, KazooState  # type: ignore[import]
-from kazoo.exceptions import CancelledError, ConnectionLoss, NoNodeError, SessionExpiredError  # type: ignore[import]
-from kazoo.handlers.threading import SequentialThreadingHandler  # type: ignore[import]
-from kazoo.recipe.lock import Lock  # type: ignore[import]
+from kazoo.client import KazooClient, KazooState
+from kazoo.exceptions import CancelledError, ConnectionLoss, NoNodeError, SessionExpiredError
+from kazoo.handlers.threading import SequentialThreadingHandler
+from kazoo.recipe.lock import Lock
 
 
 class TlsHandler(SequentialThreadingHandler):  # type: ignore[misc]

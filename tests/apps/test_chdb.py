@@ -1,15 +1,22 @@
-#!/usr/bin/env python3
 """Two engines of ClickHouse 26.9 share a KeeperMap and serial ids, and create and drop replicated tables. One is
 killed. As the library chdb, ClickHouse cannot replicate the rows of such a table."""
 
 import pathlib
 import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
-import clickhouse_config  # noqa: E402
+import application
+import clickhouse_config
+from variants import Variant
+
+OPTIONS = {"site": "upgrade"}
+pytestmark = pytest.mark.apps
+VARIANTS = [
+    Variant("upgrade"),
+    Variant("move", site="move"),
+    Variant("team", site="team"),
+]
 
 CONFIG = "<clickhouse><keeper_map_path_prefix>/maps</keeper_map_path_prefix>%s</clickhouse>"
 TLS = "<openSSL><client><caConfig>%s</caConfig><verificationMode>strict</verificationMode></client></openSSL>"
@@ -47,5 +54,11 @@ class Chdb(application.Application):
         self.kill(self.engines.pop())
 
 
-if __name__ == "__main__":
-    application.main(Chdb)
+@pytest.fixture(scope="module")
+def drilled(t):
+    yield from application.drilled(t, Chdb)
+
+
+@pytest.mark.parametrize_by("fault", application.faults)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

@@ -1,17 +1,22 @@
-#!/usr/bin/env python3
 """Two replicas of Debian's ClickHouse 18.16, with inserts at one of them. The other one is killed."""
 
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
-import clickhouse_config  # noqa: E402
-import drill  # noqa: E402
-import etcd_cluster  # noqa: E402
-import web  # noqa: E402
+import application
+import clickhouse_config
+import drill
+import etcd_cluster
+import web
+from variants import Variant
+
+OPTIONS = {"site": "upgrade"}
+pytestmark = pytest.mark.apps
+VARIANTS = [
+    Variant("upgrade"),
+    Variant("move", site="move"),
+    Variant("team", site="team"),
+]
 
 
 class ClickHouse(application.Application):
@@ -54,5 +59,11 @@ class ClickHouse(application.Application):
                       "the other replica to lead")
 
 
-if __name__ == "__main__":
-    application.main(ClickHouse)
+@pytest.fixture(scope="module")
+def drilled(t):
+    yield from application.drilled(t, ClickHouse)
+
+
+@pytest.mark.parametrize_by("fault", application.faults)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

@@ -1,21 +1,19 @@
-#!/usr/bin/env python3
 """Spring Cloud Config's client and Archaius follow a Git repository that is imported into pando, through a rolling
 upgrade and a killed leader. The control is a second client, which gets the same repository from a real Config Server.
 """
 
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
-import drill  # noqa: E402
-import pandotest  # noqa: E402
-import registries  # noqa: E402
-import web  # noqa: E402
-from application import Programs, await_line  # noqa: E402
-from command import expect, pando  # noqa: E402
+import application
+import drill
+import ensemble
+import registries
+import web
+from application import Programs, await_line
+from command import expect, pando
+
+pytestmark = pytest.mark.apps
 
 FILES = {
     "application.yml": "shop: {db: shared, pool: 5, audit: yes, greeting: 'Grüße from ${shop.db}', zones: [a, b]}\n",
@@ -49,10 +47,10 @@ def refreshed(port, word):
     return drill.persist(settings, "the new value")
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
+@pytest.fixture(scope="module")
+def drilled(t):
     homes = [registries.fetch(name) for name in ("spring-server", "spring-client", "archaius")]
-    application.enter_network()
+    ensemble.must_enter()
     with application.on_last_release({"httpAddress": "*:8181"}) as cluster, \
             Programs(homes[0]) as server, Programs(homes[1]) as client, Programs(homes[2]) as archaius:
         for programs, name in (server, "SpringServer"), (client, "SpringClient"), (archaius, "ArchaiusClient"):
@@ -76,10 +74,9 @@ def main():
             t.eq(refreshed(ON_PANDO, word), control, "the settings from pando")
             await_line(poller, "value %s." % word)
 
-        drill.run(t, application.Members(cluster), {"the clients": check},
-                  [drill.no_fault, drill.a_rolling_upgrade, drill.a_killed_leader])
-    t.finish()
+        yield drill.Drill(application.Members(cluster), {"the clients": check})
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("fault", [drill.no_fault, drill.a_rolling_upgrade, drill.a_killed_leader])
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

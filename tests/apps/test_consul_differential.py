@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The same seeded random requests to a real Consul and to three pandods, whose leader is killed halfway. Statuses and
 bodies must agree, once indexes and session IDs are mapped. These differences are expected:
 
@@ -13,17 +12,16 @@ bodies must agree, once indexes and session IDs are mapped. These differences ar
 """
 
 import json
-import pathlib
 import random
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from consul_cluster import b64, index_of  # noqa: E402
+import consul_cluster
+from consul_cluster import b64, index_of
+
+OPTIONS = {"seed": 1, "requests": 5000}
+pytestmark = [pytest.mark.apps, pytest.mark.gate(stage="apps")]
 
 KEYS = ["a", "a/", "a/b", "a/b/c", "a/b=", "a/c", "a!", "a0", "ab", "b/%", "b/~", "b/é", "b/x y", "b/.lock", "c/d/e/f"]
 ONLY_IN_TXN = ["/a", "a//b", "a/../b", "b/\x01", "b/\x00z"]
@@ -231,7 +229,8 @@ class Comparison:
                   "the node's sessions")
 
 
-def compare(t):
+def test_pando_answers_as_consul_does(t):
+    """pando answers as Consul does."""
     with consul_cluster.ConsulCluster(1) as real, consul_cluster.PandoCluster() as cluster:
         c = Comparison(t, real, cluster, t.options.seed)
         c.run(t.options.requests // 2)
@@ -247,18 +246,3 @@ def compare(t):
         for outcome in (("PUT", "kv", 200, True), ("DELETE", "kv", 200, True), ("PUT", "kv", 500, False),
                         ("PUT", "txn", 200, False), ("PUT", "txn", 409, False), ("PUT", "session", 404, False)):
             t.ok(outcome in c.outcomes, "no request came to %r" % (outcome,))
-
-
-def more_options(parser):
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--requests", type=int, default=5000)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more_options))
-    t.run("pando answers as Consul does", compare)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

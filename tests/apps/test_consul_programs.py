@@ -1,28 +1,26 @@
-#!/usr/bin/env python3
 """Consul's own commands and Traefik's provider on three members, whose leader is killed meanwhile, and the steps of
 docs/start/consul.md that move keys in. With --consul the members are real ones."""
 
 import contextlib
 import json
 import os
-import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python"), str(HERE.parent / "docs")]
+import pytest
 
-import apps  # noqa: E402
-import consul_cluster  # noqa: E402
-import drill  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from consul_cluster import PATIENCE, environment  # noqa: E402
-from programs import Service  # noqa: E402
+import apps
+import consul_cluster
+import drill
+import pages
+import pandotest
+import web
+from consul_cluster import PATIENCE, environment
+from programs import Service
+
+OPTIONS = {"outage": 20}  # without a quorum
+pytestmark = [pytest.mark.apps, pytest.mark.gate(stage="apps")]
 
 CONSUL = consul_cluster.program()
 TRAEFIK = apps.directory("traefik") / "bin" / "traefik"
@@ -92,7 +90,7 @@ def start_traefik(member, proxy, folder):
         cwd=folder, env={"HOME": folder})
 
 
-def across_a_failover(t):
+def test_across_a_failover(t):
     with consul_cluster.start(t) as cluster, contextlib.ExitStack() as stack:
         member, proxy = cluster.follower(), web.Port()
         other = next(one for one in cluster if one not in (member, cluster.wait_leader()))
@@ -128,7 +126,7 @@ def across_a_failover(t):
         pandotest.wait_until(lambda: contenders(member) == 0, "the sessions to end", PATIENCE)
 
 
-def moving_in(t):
+def test_moving_in(t):
     steps = next(block.text for block in pages.blocks(pages.ROOT / "docs/start/consul.md") if "kv export" in block.text)
     with consul_cluster.ConsulCluster(1) as real, consul_cluster.pandod() as server:
         old = real.wait_leader()
@@ -142,7 +140,8 @@ def moving_in(t):
         t.eq((exports[0], len(exports[0])), (exports[1], 3), "the keys")
 
 
-def run_drill(t):
+@pytest.fixture(scope="module")
+def drilled(t):
     """`consul lock` gives up when its agent goes away, so its contenders start after each fault."""
     with drill.start(t) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
         member, proxy = site.followers()[0], web.Port()
@@ -166,16 +165,10 @@ def run_drill(t):
                     first.release()
                     second.wait_for("holding")
                     second.release()
-        drill.run(t, site, {"consul watch": sees_a_key, "Traefik": takes_a_rule, "consul lock": passes_a_lock_on})
+        checks = {"consul watch": sees_a_key, "Traefik": takes_a_rule, "consul lock": passes_a_lock_on}
+        yield drill.Drill(site, checks)
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
-    t.run("consul kv, lock and watch, and Traefik", across_a_failover)
-    t.run("moving in with export and import", moving_in)
-    run_drill(t)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("fault", drill.FAULTS)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

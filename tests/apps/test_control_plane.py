@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Two API servers, the controller manager and the scheduler, on three members that are configured as in
 docs/start/etcd.md. It prints the figures of that guide. With --etcd the members are etcd 3.5, and the undo and the
 wiped member are left out.
@@ -13,18 +12,24 @@ import pathlib
 import random
 import re
 import shutil
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import drill  # noqa: E402
-import kube  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from kube_store import Store, guide_block  # noqa: E402
+import drill
+import ensemble
+import kube
+import pandotest
+import web
+from kube_store import Store, guide_block
+
+OPTIONS = {
+    "outage": 20,  # without a quorum
+    "crds": 200,
+    "megabytes": 200,  # of Secrets
+}
+pytestmark = [pytest.mark.apps, pytest.mark.alone]
 
 SECRET_BYTES = 500000
 SECRETS = "/api/v1/namespaces/default/secrets"
@@ -168,7 +173,19 @@ def custom_resource(kind):
     return {"apiVersion": "example.com/v1", "kind": "Kind%d" % kind, "metadata": {"name": "one"}}
 
 
-def fill(t, plane):
+@pytest.fixture(scope="module")
+def plane(t):
+    ensemble.must_enter()
+    with contextlib.ExitStack() as stack:
+        plane = ControlPlane(t, stack)
+        yield plane
+        if t.failed_tests:
+            for one in filter(None, [*plane.store, *(api.server for api in plane.apis), *plane.controllers]):
+                print("\n#   ".join(["# last words:", *(line[:300] for line in one.output.lines[-12:])]))
+
+
+@pytest.mark.first
+def test_fill(t, plane):
     for api in plane.apis:
         api.start()
     client, values = Client(plane.apis[0]), random.Random(1)
@@ -207,7 +224,7 @@ def relists_in(t, plane, fault):
     return relists
 
 
-def rolling_restart(t, plane):
+def test_rolling_restart(t, plane):
     with Traffic(plane.apis) as traffic:
         traffic.wait_for(50)
         relists = relists_in(t, plane, drill.a_rolling_restart)
@@ -217,19 +234,15 @@ def rolling_restart(t, plane):
         t.eq((relists, traffic.failures), (0, []), "relists and failed requests")
 
 
-def hung_disk(t, plane):
+def test_hung_disk(t, plane):
     relists_in(t, plane, drill.a_follower_whose_disk_hangs)
 
 
-def wiped_member(t, plane):
-    relists_in(t, plane, drill.a_wiped_member)
-
-
-def no_quorum(t, plane):
+def test_no_quorum(t, plane):
     relists_in(t, plane, drill.no_quorum)
 
 
-def restart_of_the_api_servers(t, plane):
+def test_restart_of_the_api_servers(t, plane):
     for api in plane.apis:
         api.server.kill()
         with timed("until a restarted API server is ready"):
@@ -243,7 +256,8 @@ def restart_of_the_api_servers(t, plane):
     plane.report_members("after the restarts")
 
 
-def undo(t, plane):
+@pytest.mark.when(etcd=False)
+def test_undo(t, plane):
     api = plane.apis[0]
 
     def uids():
@@ -264,35 +278,15 @@ def undo(t, plane):
     t.eq(uids(), before, "the other objects")
 
 
-def no_complaints(t, plane):
+@pytest.mark.when(etcd=False)
+def test_wiped_member(t, plane):
+    relists_in(t, plane, drill.a_wiped_member)
+
+
+@pytest.mark.when(etcd=False)
+def test_no_complaints(t, plane):
     for member in plane.store:
         t.eq([line for line in member.stderr().splitlines() if "port refused" in line], [], "the member's refusals")
     for api in plane.apis:
         t.eq([line for line in api.server.output.lines if re.search("Unimplemented|[Ii]nconsisten|panic", line)], [],
              "the API server's complaints")
-
-
-def more_options(parser):
-    drill.add_options(parser)
-    parser.add_argument("--crds", type=int, default=200)
-    parser.add_argument("--megabytes", type=int, default=200, help="of Secrets")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more_options))
-    kube.isolate()
-    with contextlib.ExitStack() as stack:
-        plane = ControlPlane(t, stack)
-        t.run("fill", fill, plane)
-        tests = [rolling_restart, hung_disk, no_quorum, restart_of_the_api_servers]
-        tests += [] if t.options.etcd else [undo, wiped_member, no_complaints]
-        for test in [] if t.failed_tests else tests:
-            t.run(test.__name__.replace("_", " "), test, plane)
-        if t.failed_tests:
-            for one in filter(None, [*plane.store, *(api.server for api in plane.apis), *plane.controllers]):
-                print("\n#   ".join(["# last words:", *(line[:300] for line in one.output.lines[-12:])]))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Instances that pando registers, as Spring Cloud ZooKeeper, Curator and nginx take them."""
 
 import contextlib
@@ -7,17 +6,17 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
+import pytest
+
+import jobs
+import jvm
+import registries
+from command import TOOL, environment
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE / "../lib/python")]
 
-import jobs  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import registries  # noqa: E402
-from command import TOOL, environment  # noqa: E402
+pytestmark = pytest.mark.apps
 
 PAYLOAD = {"@class": "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance", "metadata": {"zone": "a"}}
 INSTANCES = {"a": ["--address=10.0.0.7", "--payload", json.dumps(PAYLOAD)], "b": ["--address=::1"],
@@ -34,7 +33,13 @@ def registered(server):
         yield
 
 
-def in_java(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() as server:
+        yield server
+
+
+def test_in_java(t, server):
     words = jvm.command(HERE / "java/Discovery.java", server.hosts,
                         class_path=[str(registries.fetch("spring-discovery") / "*")])
     with registered(server):
@@ -43,7 +48,7 @@ def in_java(t, server):
                  "curator http://10.0.0.7:80", "curator http://[::1]:80", "curator https://10.0.0.8:443"], "the URIs")
 
 
-def in_nginx(t, server):
+def test_in_nginx(t, server):
     script = re.search(r"title=upstreams.sh\n(.*?)```", (HERE / "../../docs/use/discovery.md").read_text(), re.S)[1]
     folder = pathlib.Path(server.folder)
     (folder / "nginx.conf").write_text(
@@ -56,15 +61,3 @@ def in_nginx(t, server):
         check = subprocess.run(["/usr/sbin/nginx", "-t", "-e", "stderr", "-p", folder, "-c", folder / "nginx.conf"],
                                capture_output=True, text=True, check=False)
         t.eq(check.returncode, 0, check.stderr)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with runner.server() as server:
-        runner.run("in Java", in_java, server)
-        runner.run("in nginx", in_nginx, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,17 @@
-#!/usr/bin/env python3
 """pando-etcd-snapshot, with snapshots of an etcd that had authentication on, or an alarm."""
 
 import json
 import os
-import pathlib
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import apps  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
+import apps
+import pandotest
+import web
+from command import PATIENCE, TOOL, environment, expect, pando
+
+pytestmark = pytest.mark.apps
 
 SCRIPTS = os.path.join(pandotest.ROOT, "tools/deploy/etcd")
 AUTH = "etcdctl user add root:secret; etcdctl auth enable; export ETCDCTL_USER=root:secret\n"
@@ -43,7 +41,17 @@ def save_snapshot(t, server, prelude, alarm):
             etcd.kill()
 
 
-def imported(t, prelude, alarm):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    apps.prefer("etcd")
+
+
+@pytest.mark.parametrize("prelude, alarm", [
+    pytest.param(AUTH, None, id="authentication"),
+    pytest.param("", "NOSPACE", id="no space"),
+    pytest.param("", "CORRUPT", id="corruption"),
+])
+def test_imported(t, prelude, alarm):
     port = web.Port()
     with t.server({"etcdAddress": port.address}) as server:
         save_snapshot(t, server, prelude, alarm)
@@ -55,16 +63,3 @@ def imported(t, prelude, alarm):
             expect(t, result, 0)
             t.eq(pando(server, "get", "/etcd/key"), (0, "value"), "the key")
             expect(t, sh(server, port, "pando-etcd-snapshot export back.db"), 0, "keys: 1")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    apps.prefer("etcd")
-    runner.run("authentication", imported, AUTH, None)
-    runner.run("no space", imported, "", "NOSPACE")
-    runner.run("corruption", imported, "", "CORRUPT")
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Searches all states of chart_model.py that accepted changes and failing nodes lead to, with the chart's own guard
 under helm template. From each, the advice must lead to any values that the cluster can run."""
 
@@ -10,16 +9,20 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import apps  # noqa: E402
-import chart_model as model  # noqa: E402
-import pandotest  # noqa: E402
-from chart_model import BROKEN, OTHER, PLAIN, TLS, State, Values  # noqa: E402
+import apps
+import chart_model as model
+import pandotest
+from chart_model import BROKEN, TLS, State, Values
+
+OPTIONS = {
+    "sizes": [1, 3, 5],  # of members and replicas
+    "variants": ["plain", "other", "tls", "broken"],  # of the other values
+}
+pytestmark = pytest.mark.apps
 
 CHART = pathlib.Path(pandotest.ROOT, "tools/deploy/container/chart")
 QUESTIONS = """{{- $rules := include "pando.rules" . | fromYamlArray }}
@@ -221,7 +224,23 @@ class Search:
             self.note("the advice interrupts service without saying so", s, reader.log)
 
 
-def every_state(t, guard):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    apps.prefer("kubernetes-helm")
+
+
+@pytest.fixture(scope="module")
+def folder():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        yield folder
+
+
+@pytest.fixture
+def guard(folder):
+    return Guard(folder)
+
+
+def test_every_state(t, guard):
     search = Search(guard, t.options.sizes, t.options.variants)
     search.explore()
     search.advise()
@@ -233,22 +252,3 @@ def every_state(t, guard):
     refusals = {re.sub(r"\d", "", text) for text in guard.answers.values() if text}
     rules = (CHART / "templates/guard.yaml").read_text().count("- when:")
     t.eq(len(refusals), rules - (TLS not in t.options.variants), "the rules that have refused something")
-
-
-def add_options(parser):
-    variants = [PLAIN, OTHER, TLS, BROKEN]
-    parser.add_argument("--sizes", type=int, nargs="+", choices=range(1, 6), default=[1, 3, 5],
-                        help="of members and replicas")
-    parser.add_argument("--variants", nargs="+", choices=variants, default=variants, help="of the other values")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
-    apps.prefer("kubernetes-helm")
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-        t.run("every state", every_state, Guard(folder))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,13 +1,18 @@
-#!/usr/bin/env python3
 """Two masters and a region server of HBase, on local files. The active master is killed."""
 
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
+import application
+from variants import Variant
+
+OPTIONS = {"site": "upgrade"}
+pytestmark = pytest.mark.apps
+VARIANTS = [
+    Variant("upgrade"),
+    Variant("move", site="move"),
+    Variant("team", site="team"),
+]
 
 
 class HBase(application.Application):
@@ -36,5 +41,11 @@ class HBase(application.Application):
         self.kill(self.active)
 
 
-if __name__ == "__main__":
-    application.main(HBase)
+@pytest.fixture(scope="module")
+def drilled(t):
+    yield from application.drilled(t, HBase)
+
+
+@pytest.mark.parametrize_by("fault", application.faults)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

@@ -1,15 +1,20 @@
-#!/usr/bin/env python3
 """Two name nodes of HDFS, each with a failover controller. The active one is killed together with its controller."""
 
-import pathlib
 import shutil
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
-import web  # noqa: E402
+import application
+import web
+from variants import Variant
+
+OPTIONS = {"site": "upgrade"}
+pytestmark = pytest.mark.apps
+VARIANTS = [
+    Variant("upgrade"),
+    Variant("move", site="move"),
+    Variant("team", site="team"),
+]
 
 NAME_NODE = "org.apache.hadoop.hdfs.server.namenode.NameNode"
 CONTROLLER = "org.apache.hadoop.hdfs.tools.DFSZKFailoverController"
@@ -60,5 +65,11 @@ class Hdfs(application.Application):
             self.kill(service)
 
 
-if __name__ == "__main__":
-    application.main(Hdfs)
+@pytest.fixture(scope="module")
+def drilled(t):
+    yield from application.drilled(t, Hdfs)
+
+
+@pytest.mark.parametrize_by("fault", application.faults)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

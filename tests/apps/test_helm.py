@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What the Helm chart renders and refuses, on a real API server. tests/hosts/test_chart.py runs its pods."""
 
 import contextlib
@@ -6,19 +5,20 @@ import json
 import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "container")]
+import pytest
 
-import apps  # noqa: E402
-import image  # noqa: E402
-import kube  # noqa: E402
-import pandotest  # noqa: E402
-import releases  # noqa: E402
-import roles  # noqa: E402
-import web  # noqa: E402
-from command import TOOL, expect  # noqa: E402
+import apps
+import ensemble
+import image
+import kube
+import pandotest
+import releases
+import roles
+import web
+from command import TOOL, expect
+
+pytestmark = pytest.mark.interop
 
 CHART = "tools/deploy/container/chart"
 MANAGE = "tools/deploy/container/manage"
@@ -88,7 +88,21 @@ class Cluster(kube.ApiServer):
         self.kubectl("patch", "statefulset/pando", "--subresource=status", "-p", json.dumps({"status": status}))
 
 
-def refusals(t, k):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    apps.prefer("kubernetes-helm")
+    apps.prefer("kubernetes-client")
+    ensemble.must_enter()
+
+
+@pytest.fixture(scope="module")
+def k(t):
+    with contextlib.ExitStack() as stack:
+        cluster = Cluster(t, stack)
+        yield cluster
+
+
+def test_refusals(t, k):
     render = f"helm template pando {CHART} -s templates/members.yaml --set "
     by_chart, by_policy = " --dry-run=server --take-ownership", " | kubectl apply --dry-run=server -f -"
     k.must(f"helm template pando {CHART} -s templates/guard.yaml | kubectl apply -f -")
@@ -104,7 +118,7 @@ def refusals(t, k):
     t.ok("AdmissionPolicy" not in k.must(f"helm install third {CHART} --dry-run=server"), "Helm needs no policy")
 
 
-def plain_manifests(t, k):
+def test_plain_manifests(t, k):
     t.eq(k.must("tools/deploy/container/render"), (image.FOLDER / "kubernetes.yaml").read_text(), "the manifests")
     t.eq(k.must(f"helm show chart {CHART}").split()[-1], re.search(r"\d\S+", k.must("pando version"))[0], "the version")
     k.must("kubectl -n plain apply --validate=strict --warnings-as-errors -f tools/deploy/container/")
@@ -113,7 +127,7 @@ def plain_manifests(t, k):
     controllers.wait_until(lambda: len(k.get("-n", "plain", "pods")["items"]) == 4, "three members and the import")
 
 
-def values(t, k):
+def test_values(t, k):
     expect(t, k.shell(f"helm lint --strict {CHART}"), 0)
     for value, says in (("members=0", "members"), ("tls.secretName=x", "secretName"),
                         ("accounts.required=true", "need TLS"),
@@ -137,7 +151,7 @@ def values(t, k):
          ["4000000", "text", "false"], "settings replace the chart's own")
 
 
-def platforms(t, k):
+def test_platforms(t, k):
     render = f"helm template pando {CHART} --set tls.secret=x,accounts.superUser=x,accounts.superUserSecret=x," \
         "accounts.passwordSecret=x,priorityClassName=high,podAnnotations.team=shop,userId=auto,global.storageClass=all"
     for more in "", ",maintenance=true":
@@ -151,7 +165,7 @@ def platforms(t, k):
     t.eq(set(re.findall("image: (.*)", text)), {'"pando:1.2.3"'}, "the images of a chart that Flux has packaged")
 
 
-def previous_chart(t, k):
+def test_previous_chart(t, k):
     """An upgrade that reuses its values, which lack the newer keys."""
     if k.shell(f"git -C {pandotest.ROOT} cat-file -e {releases.LAST_COMMIT}")[0]:
         t.skip("this checkout lacks the history")
@@ -171,7 +185,7 @@ def previous_chart(t, k):
     k.must(apply % ",storage.ignoreGlobalClass=true")
 
 
-def bootstrap_permit(t, k):
+def test_bootstrap_permit(t, k):
     def permits(script):
         k.must(script)
         return k.try_kubectl("get", "configmap/new-pando-bootstrap").returncode == 0
@@ -185,7 +199,7 @@ def bootstrap_permit(t, k):
          "an install for an import withdraws one that was left behind")
 
 
-def closing(t, k):
+def test_closing(t, k):
     """The script of the accounts' pod, up to its first pause."""
     text = k.must(f"""helm template pando {CHART} -s templates/accounts.yaml \\
         --set tls.secret=x,accounts.required=true,accounts.superUser=x,accounts.superUserSecret=x |
@@ -229,7 +243,7 @@ def closing(t, k):
         t.eq(mode_afterwards(restored), "off", "a tree with data from elsewhere")
 
 
-def manage_in_a_pod(t, k):
+def test_manage_in_a_pod(t, k):
     """Its service account has the parts of the role `edit`, and the release has another version of the chart."""
     k.must(f"""helm package {CHART} --version 0.7.0; helm install inside pando-0.7.0.tgz --set {IDLE}
         kubectl create serviceaccount editor
@@ -246,7 +260,7 @@ def manage_in_a_pod(t, k):
     expect(t, k.shell(f"{in_pod}{MANAGE} --release inside backup file"), 1, "cannot copy a backup from a pod")
 
 
-def manage_after_kubectl(t, k):
+def test_manage_after_kubectl(t, k):
     k.must(f"""helm install edited {CHART} --set {IDLE}
         kubectl set resources statefulset/edited-pando --limits=memory=3Gi --requests=memory=2Gi""")
     change = f"{MANAGE} --release edited set resources.limits.memory="
@@ -255,24 +269,7 @@ def manage_after_kubectl(t, k):
     expect(t, k.shell(f"{advice}; {change}5Gi; kubectl get statefulset/edited-pando -o yaml"), 0, "memory: 5Gi")
 
 
-def manage_after_argo(t, k):
+def test_manage_after_argo(t, k):
     k.must(f"""helm install taken {CHART} --set {IDLE}
         helm get manifest taken | kubectl apply --field-manager=argocd-controller -f -""")
     expect(t, k.shell(f"{MANAGE} --release taken import job.yaml"), 1, "manage: argocd-controller manages")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    apps.prefer("kubernetes-helm")
-    apps.prefer("kubernetes-client")
-    kube.isolate()
-    with contextlib.ExitStack() as stack:
-        cluster = Cluster(t, stack)
-        for test in (refusals, plain_manifests, values, platforms, previous_chart, bootstrap_permit, closing,
-                     manage_in_a_pod, manage_after_kubectl, manage_after_argo):
-            t.run(test.__name__.replace("_", " "), test, cluster)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

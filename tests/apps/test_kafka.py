@@ -1,14 +1,19 @@
-#!/usr/bin/env python3
 """Three brokers of Kafka, with a producer and new topics. Their controller is killed."""
 
 import json
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
+import application
+from variants import Variant
+
+OPTIONS = {"site": "upgrade"}
+pytestmark = pytest.mark.apps
+VARIANTS = [
+    Variant("upgrade", pytest.mark.gate(stage="apps")),
+    Variant("move", site="move"),
+    Variant("team", site="team"),
+]
 
 
 class Kafka(application.Application):
@@ -31,5 +36,11 @@ class Kafka(application.Application):
             self.kill(self.brokers[json.loads(client.must("get", self.root + "/controller")[0])["brokerid"]])
 
 
-if __name__ == "__main__":
-    application.main(Kafka)
+@pytest.fixture(scope="module")
+def drilled(t):
+    yield from application.drilled(t, Kafka)
+
+
+@pytest.mark.parametrize_by("fault", application.faults)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

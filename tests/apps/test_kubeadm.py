@@ -1,22 +1,20 @@
-#!/usr/bin/env python3
 """What docs/start/etcd.md tells an operator of Kubernetes, with its own configuration and commands: kubeadm's
 preflight, the cron jobs, a restore, and the move out to etcd 3.5 and in again."""
 
 import base64
 import contextlib
 import json
-import pathlib
 import random
 import shutil
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import kube  # noqa: E402
-import pandotest  # noqa: E402
-from kube_store import Store, guide_block  # noqa: E402
+import ensemble
+from kube_store import Store, guide_block
+
+OPTIONS = {"megabytes": 200}
+pytestmark = pytest.mark.apps
 
 AS_API_SERVER = "ETCDCTL_CERT=$pki/../apiserver-etcd-client.crt ETCDCTL_KEY=$pki/../apiserver-etcd-client.key"
 AS_STRANGER = "ETCDCTL_CERT=$pki/peer.crt ETCDCTL_KEY=$pki/peer.key"
@@ -40,7 +38,19 @@ def survey(store):
     return Keys(store.shell(AS_API_SERVER, SURVEY.format("etcdctl --command-timeout 5m")))
 
 
-def preflight(t, store):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    ensemble.must_enter()
+
+
+@pytest.fixture(scope="module")
+def store():
+    with contextlib.ExitStack() as stack:
+        store = Store(stack, real=False)
+        yield store
+
+
+def test_preflight(t, store):
     """This machine fails the checks for a kubelet and a container runtime, so all failures are made warnings."""
     def complaints():
         output = store.first.kubeadm("preflight", "--dry-run", "--ignore-preflight-errors", "all",
@@ -53,7 +63,7 @@ def preflight(t, store):
     t.ok("3.5.13" in "".join(complaints()), "it does check the version")
 
 
-def owner(t, store):
+def test_owner(t, store):
     """Neither a stranger nor the administrator gets the keys by writing first."""
     for words in "put /first 1", "snapshot save stolen.db":
         t.ok("permission denied" in store.shell(AS_STRANGER, "! etcdctl %s 2>&1" % words), "a stranger's " + words)
@@ -73,7 +83,7 @@ def wipe(store):
         shutil.rmtree(member.data)
 
 
-def cron_jobs_and_restore(t, store):
+def test_cron_jobs_and_restore(t, store):
     before = survey(store)
     store.shell(guide_block("today.db"), "pando backup other.db")
     hashes = [one["HashKV"]["hash"] for one in json.loads(store.shell("etcdctl endpoint hashkv --cluster -w json"))]
@@ -89,7 +99,7 @@ def cron_jobs_and_restore(t, store):
     t.ok(after.revision > before.revision, "the revision has not gone back")
 
 
-def out_and_in(t, store):
+def test_out_and_in(t, store):
     first = survey(store)
     store.shell(guide_block("export etcd.db"))
     t.eq(survey(store).count, first.count, "pando keeps its leased key")
@@ -102,18 +112,3 @@ def out_and_in(t, store):
         t.eq((new.checksum, new.count), (first.checksum, first.count - 1), "the keys without a lease, " + where)
         t.ok(new.oldest > old.revision, "%s, the oldest key has %d after %d" % (where, new.oldest, old.revision))
     t.ok("permission denied" in store.shell(AS_STRANGER, "! etcdctl get /registry/secrets/0 2>&1"), "a stranger's get")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--megabytes", type=int, default=200)))
-    kube.isolate()
-    with contextlib.ExitStack() as stack:
-        store = Store(stack, real=False)
-        for test in preflight, owner, cron_jobs_and_restore, out_and_in:
-            t.run(test.__name__.replace("_", " "), test, store)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

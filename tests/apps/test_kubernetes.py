@@ -1,20 +1,18 @@
-#!/usr/bin/env python3
 """kube-apiserver on three members, driven by kubectl. With --etcd the members are real ones."""
 
 import contextlib
 import json
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import etcd_cluster  # noqa: E402
-import kube  # noqa: E402
-import pandotest  # noqa: E402
-from kube import configmap  # noqa: E402
-from programs import PATIENCE  # noqa: E402
+import ensemble
+import etcd_cluster
+import kube
+from kube import configmap
+from programs import PATIENCE
+
+pytestmark = [pytest.mark.apps, pytest.mark.gate(stage="apps")]
 
 CONFIGMAPS = "/api/v1/namespaces/shop/configmaps"
 
@@ -30,7 +28,19 @@ def events(watch, count):
     return [(event["type"], event["object"]["metadata"]["name"]) for event in map(json.loads, watch.output.lines)]
 
 
-def create_and_conflict(t, k):
+@pytest.fixture(scope="module")
+def k(t):
+    """Each case builds on those before it."""
+    ensemble.must_enter()
+    with contextlib.ExitStack() as stack:
+        k = Kubernetes(stack, stack.enter_context(etcd_cluster.start(t)))
+        yield k
+        if t.failed_tests and k.server:
+            print("\n#   ".join(["# the API server said last:", *k.server.output.lines[-30:]]))
+
+
+@pytest.mark.first
+def test_create_and_conflict(t, k):
     k.start()
     k.kubectl("create", "namespace", "shop")
     k.create(configmap("settings"), configmap("large", "x" * 1000000))
@@ -48,7 +58,7 @@ def create_and_conflict(t, k):
     t.ok(stored.get("lease"), "an event has a lease")
 
 
-def paged_list_and_watch(t, k):
+def test_paged_list_and_watch(t, k):
     """The pages show one revision, and the watch all that follows it, though the leader dies in between."""
     names = ["item-%02d" % n for n in range(25)]
     k.create(*map(configmap, names))
@@ -70,7 +80,7 @@ def paged_list_and_watch(t, k):
     k.cluster.mend()
 
 
-def custom_resource(t, k):
+def test_custom_resource(t, k):
     k.create(kube.definition("Widget"))
     k.kubectl("wait", "--for=condition=Established", "--timeout=%ds" % PATIENCE, "crd/widgets.example.com")
     k.server.wait_until(lambda: k.try_kubectl("get", "widgets").returncode == 0, "the new kind")
@@ -80,7 +90,7 @@ def custom_resource(t, k):
     t.eq(k.get("widget", "one")["size"], 3, "the widget")
 
 
-def restart(t, k):
+def test_restart(t, k):
     """First all members under the running API server, and then the API server."""
     before = k.get("configmaps,widgets")["items"]
     for member in k.cluster:
@@ -96,20 +106,3 @@ def restart(t, k):
     t.eq(k.get("configmaps,widgets")["items"], before, "the objects after the API server's restart")
     t.ok(int(k.get("namespace", "later")["metadata"]["resourceVersion"])
          > max(int(item["metadata"]["resourceVersion"]) for item in before), "resource versions keep rising")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
-    kube.isolate()
-    with contextlib.ExitStack() as stack:
-        k = Kubernetes(stack, stack.enter_context(etcd_cluster.start(t)))
-        for test in create_and_conflict, paged_list_and_watch, custom_resource, restart:
-            t.run(test.__name__.replace("_", " "), test, k)
-            if t.failed_tests and k.server:  # each step builds on those before it
-                print("\n#   ".join(["# the API server said last:", *k.server.output.lines[-30:]]))
-                break
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Patroni with a real PostgreSQL goes through tests/lib/python/drill.py, on each of its three stores. After each fault
 its primary is killed, and the replica must take over. --zookeeper, --etcd and --consul are the controls."""
 
@@ -12,14 +11,16 @@ import subprocess
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import drill  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from programs import Service  # noqa: E402
+import drill
+import etcd_cluster
+import pandotest
+import web
+from programs import Service
+
+OPTIONS = {"outage": 20}  # without a quorum
+pytestmark = pytest.mark.apps
 
 BIN = next(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"), pathlib.Path("/none/initdb")).parent
 # PostgreSQL refuses to run as root. Patroni must still read this Python, which may be in root's home.
@@ -95,14 +96,14 @@ def start_pair(stack, scope, store):
     return check
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
+@pytest.fixture(scope="module")
+def drilled(t):
     etcd_cluster.need(**{str(BIN / "initdb"): "postgresql"})
     with drill.start(t) as site, contextlib.ExitStack() as stack:
-        drill.run(t, site, {"Patroni on " + protocol: start_pair(stack, protocol, store_of(site.cluster, protocol))
-                            for protocol in site.protocols})
-    t.finish()
+        yield drill.Drill(site, {"Patroni on " + protocol: start_pair(stack, protocol, store_of(site.cluster, protocol))
+                                 for protocol in site.protocols})
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("fault", drill.FAULTS)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

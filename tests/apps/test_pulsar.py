@@ -1,14 +1,19 @@
-#!/usr/bin/env python3
 """Two brokers of Pulsar and a bookie, with a producer whose ledgers roll over often. The topic's owner is killed."""
 
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
-import web  # noqa: E402
+import application
+import web
+from variants import Variant
+
+OPTIONS = {"site": "upgrade"}
+pytestmark = pytest.mark.apps
+VARIANTS = [
+    Variant("upgrade"),
+    Variant("move", site="move"),
+    Variant("team", site="team"),
+]
 
 DRIVERS = "org.apache.pulsar.metadata.bookkeeper.PulsarMetadata%sDriver"
 
@@ -54,5 +59,11 @@ class Pulsar(application.Application):
         self.kill(self.owner)
 
 
-if __name__ == "__main__":
-    application.main(Pulsar)
+@pytest.fixture(scope="module")
+def drilled(t):
+    yield from application.drilled(t, Pulsar)
+
+
+@pytest.mark.parametrize_by("fault", application.faults)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

@@ -1,15 +1,20 @@
-#!/usr/bin/env python3
 """Two nodes of SolrCloud, with a replicated collection. Their overseer is killed."""
 
 import json
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import application  # noqa: E402
-import web  # noqa: E402
+import application
+import web
+from variants import Variant
+
+OPTIONS = {"site": "upgrade"}
+pytestmark = pytest.mark.apps
+VARIANTS = [
+    Variant("upgrade", pytest.mark.gate(stage="apps")),
+    Variant("move", site="move"),
+    Variant("team", site="team"),
+]
 
 NODE = """<solr><solrcloud><str name="host">127.0.0.1</str><int name="hostPort">%d</int>
 <int name="zkClientTimeout">30000</int></solrcloud></solr>"""
@@ -65,5 +70,11 @@ class Solr(application.Application):
         self.kill(self.nodes.pop(next(port for port in self.nodes if ":%d_" % port in overseer)))
 
 
-if __name__ == "__main__":
-    application.main(Solr)
+@pytest.fixture(scope="module")
+def drilled(t):
+    yield from application.drilled(t, Solr)
+
+
+@pytest.mark.parametrize_by("fault", application.faults)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

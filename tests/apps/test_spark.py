@@ -1,22 +1,21 @@
-#!/usr/bin/env python3
 """Two masters of a standalone Spark cluster elect their leader and keep their state in the ensemble."""
 
 import contextlib
 import os
-import pathlib
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import apps  # noqa: E402
-import drill  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from programs import Service  # noqa: E402
+import apps
+import drill
+import jvm
+import pandotest
+import web
+from ensemble import Ensemble
+from programs import Service
+
+OPTIONS = {"outage": 20}  # without a quorum
+pytestmark = pytest.mark.apps
 
 SPARK = apps.directory("pyspark") / "pyspark"
 # Spark asks for a minute, which a failover would have to wait for.
@@ -52,7 +51,8 @@ def start_master(stack, folder, hosts):
         "spark.master.rest.enabled": "false"}))
 
 
-def failover(t):
+def test_failover(t):
+    """The standby takes over when the master and the ensemble's leader die together."""
     with Ensemble(t.server_class, settings=SETTINGS) as e, contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
 
@@ -78,7 +78,8 @@ def failover(t):
         t.eq(len(stored("leader_election")), 1, "candidates")
 
 
-def run_drill(t):
+@pytest.fixture(scope="module")
+def drilled(t):
     """Spark ends a master that loses its leadership, so the check restarts those."""
     with drill.start(t, SETTINGS) as site, contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
@@ -95,15 +96,9 @@ def run_drill(t):
             by_status["ALIVE"].kill()
             by_status["STANDBY"].wait_status("ALIVE")
             drill.persist(settled, "a new standby")
-        drill.run(t, site, {"Spark": check})
+        yield drill.Drill(site, {"Spark": check})
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
-    t.run("the standby takes over when the master and the ensemble's leader die together", failover)
-    run_drill(t)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("fault", drill.FAULTS)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

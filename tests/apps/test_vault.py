@@ -1,24 +1,23 @@
-#!/usr/bin/env python3
 """Two Vault servers keep their secrets and their lock in the ensemble: as ZooKeeper's clients, behind a digest ACL, as
 etcd's and as Consul's. They then go through tests/lib/python/drill.py. With --zookeeper, --etcd or --consul the
 members are real ones."""
 
 import contextlib
-import pathlib
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import drill  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from logins import digest_id  # noqa: E402
-from vault_server import ACTIVE, STANDBY, Vault  # noqa: E402
-from zkwire import NOAUTH  # noqa: E402
+import consul_cluster
+import drill
+import etcd_cluster
+import pandotest
+from ensemble import Ensemble
+from logins import digest_id
+from vault_server import ACTIVE, STANDBY, Vault
+from zkwire import NOAUTH
+
+OPTIONS = {"outage": 20}  # without a quorum
+pytestmark = [pytest.mark.apps, pytest.mark.gate(stage="apps")]
 
 LOGIN = "vault:hush"
 # Vault asks for one second, which a busy machine cannot keep.
@@ -50,7 +49,8 @@ def failover(t, e, storage):
         t.eq(third.call("LIST", "kv")["data"]["keys"], ["after", "before"], "both secrets")
 
 
-def zookeeper_storage(t):
+@pytest.mark.when(etcd=False, consul=False)
+def test_zookeeper_storage(t):
     with Ensemble(t.server_class, settings=SETTINGS) as e:
         failover(t, e, {"zookeeper": {"address": e.hosts, "path": "vault/", "auth_info": "digest:" + LOGIN,
                                       "znode_owner": "digest:" + digest_id(LOGIN)}})
@@ -58,13 +58,15 @@ def zookeeper_storage(t):
             t.eq(client.err("children", "/vault/core"), NOAUTH, "Vault's nodes are closed to others")
 
 
-def etcd_storage(t):
+@pytest.mark.when(zookeeper=False, consul=False)
+def test_etcd_storage(t):
     with etcd_cluster.start(t) as e:
         failover(t, e, {"etcd": {"address": ",".join("http://" + member.endpoint for member in e),
                                  "ha_enabled": "true", "request_timeout": "60s"}})
 
 
-def consul_storage(t):
+@pytest.mark.when(zookeeper=False, etcd=False)
+def test_consul_storage(t):
     with consul_cluster.start(t) as e:
         failover(t, e, {"consul": {"address": e.follower().consul.address, "token": LOGIN,
                                    "disable_registration": "true", "consistency_mode": "strong"}})
@@ -98,20 +100,13 @@ def storage_at(cluster, protocol):
     return {"address": cluster.hosts}
 
 
-def run_drill(t):
+@pytest.fixture(scope="module")
+def drilled(t):
     with drill.start(t, SETTINGS) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        drill.run(t, site, {"Vault on " + name: drilled_pair(stack, folder, {name: storage_at(site.cluster, name)})
+        yield drill.Drill(site, {"Vault on " + name: drilled_pair(stack, folder, {name: storage_at(site.cluster, name)})
                             for name in site.protocols})
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
-    real = {zookeeper_storage: t.real, etcd_storage: t.options.etcd, consul_storage: t.options.consul}
-    for test in [test for test, chosen in real.items() if chosen] or real:
-        t.run("the standby takes over when the active Vault and the leader die together: " + test.__name__, test)
-    run_drill(t)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("fault", drill.FAULTS)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

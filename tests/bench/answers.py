@@ -23,19 +23,16 @@ from collections.abc import Callable, Iterator
 
 import yaml
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import browser  # noqa: E402
-import bulk  # noqa: E402
-import command  # noqa: E402
-import figures  # noqa: E402
-import pandotest  # noqa: E402
-import proxy  # noqa: E402
-import roles  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from webpage import Page  # noqa: E402
+import browser
+import bulk
+import command
+import figures
+import pandotest
+import proxy
+import roles
+import web
+import zkwire
+from webpage import Page
 
 # Lines for sh, which runs them in order as the super user. $AT is a zxid before the last change, and $ID that change's.
 COMMANDS = """

@@ -8,7 +8,6 @@ timeout of an hour, and are resumed at the end to see that they have lasted."""
 import contextlib
 import json
 import os
-import pathlib
 import resource
 import socket
 import struct
@@ -16,14 +15,11 @@ import subprocess
 import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import figures  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from load import Group, period  # noqa: E402
+import figures
+import pandotest
+import zkwire
+from ensemble import Ensemble
+from load import Group, period
 
 VALUE_BYTES = 3000
 HOUR_MS = 3600000

@@ -9,14 +9,10 @@ import json
 import os
 import statistics
 import subprocess
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
+import command_line
+from command import TOOL
 
 
 def command(server, *words):
@@ -48,7 +44,7 @@ def more(parser):
 
 
 def main():
-    options, server_class = pandotest.arguments(__doc__, more)
+    options, server_class = command_line.parse(__doc__, more)
     with server_class({"backupFromLoopback": "true"}) as server:
         file, key = os.path.join(server.folder, "backup"), os.path.join(server.folder, "key")
         with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as out:

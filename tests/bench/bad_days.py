@@ -8,19 +8,14 @@ than a release's worst in any figure. It needs root, and takes about eight minut
 
 import contextlib
 import os
-import pathlib
 import resource
 import statistics
-import sys
 from functools import partial
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import figures  # noqa: E402
-import wires  # noqa: E402
-from bad_days_rows import DAYS, Day, Trial  # noqa: E402
-from figures import Round  # noqa: E402
+import figures
+import wires
+from bad_days_rows import DAYS, Day, Trial
+from figures import Round
 
 RATE_SHARE_MIN = 0.8
 TIME_FACTOR_MAX = 2

@@ -14,7 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 import cgroups
-import crowd
+import crowding
 import disks
 import figures
 import pandotest
@@ -194,8 +194,8 @@ def bystander(trial: Trial) -> Round:
         return delays
     network = trial.stack.enter_context(contextlib.closing(wires.Wires()))
     network.join(surroundings.FAR)
-    crowd.narrow_wire(surroundings.FAR, 400)
-    crowd.use_reno()
+    crowding.narrow_wire(surroundings.FAR, 400)
+    crowding.use_reno()
     trial.start(host=wires.host(wires.HERE))
     other, served = trial.stack.enter_context(trial.server.client(timeout=SESSION_MS)), threading.Event()
     other.must("create", "/small", os.urandom(20000))
@@ -205,7 +205,7 @@ def bystander(trial: Trial) -> Round:
     with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
         delays = pool.submit(read_until_served)
         stack.callback(served.set)
-        crowd.call_together({reader: reader.encode("get", "/large") for reader in readers})
+        crowding.call_together({reader: reader.encode("get", "/large") for reader in readers})
     return {"longest": max(delays.result())}
 
 

@@ -3,22 +3,18 @@
 draws a member for each connection, as for a Kubernetes Service, and keeps drawing the silent one. It needs root."""
 
 import contextlib
-import pathlib
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import command  # noqa: E402
-import disks  # noqa: E402
-import figures  # noqa: E402
-import pandotest  # noqa: E402
-import wires  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from programs import Program  # noqa: E402
+import command
+import command_line
+import disks
+import figures
+import pandotest
+import wires
+from ensemble import Ensemble
+from programs import Program
 
 SERVICE = "127.0.0.9"
 JOB = "trap 'echo stopped; exit' TERM; echo leads; sleep 600 & wait"
@@ -31,15 +27,14 @@ def nft(chain, kind, rule):
 
 def add_options(parser):
     parser.add_argument("--jobs", type=int, default=160, help="for each timeout (default: %(default)s)")
-    parser.add_argument("--sync-ms", type=int, help="from the silence on, each sync takes so long; needs --module")
-    disks.add_option(parser)
+    parser.add_argument("--sync-ms", type=int, help="from the silence on, each sync takes so long")
 
 
 def main():
-    options, server_class = pandotest.arguments(__doc__, add_options)
+    options, server_class = command_line.parse(__doc__, add_options)
     wires.enter()
     with contextlib.ExitStack() as stack:
-        faults = disks.Faults(pandotest.Runner(options, server_class),
+        faults = disks.Faults(pandotest.Checks(options),
                               stack.enter_context(tempfile.TemporaryDirectory()))
         members = stack.enter_context(
             Ensemble(server_class, 3, figures.USUAL, before=faults.prefix() if options.sync_ms else ()))

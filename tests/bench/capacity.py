@@ -7,17 +7,13 @@ quarters of the memory, and is filled until it fails. It needs the right to crea
 import argparse
 import itertools
 import os
-import pathlib
-import sys
 from collections.abc import Iterator
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import bulk  # noqa: E402
-import cgroups  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
+import bulk
+import cgroups
+import command_line
+import pandotest
+import zkwire
 
 IN_FLIGHT = 200
 
@@ -56,7 +52,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def main() -> None:
-    options, server_class = pandotest.arguments(__doc__, add_options)
+    options, server_class = command_line.parse(__doc__, add_options)
     for size in options.value or ([bulk.CLICKHOUSE_VALUE_BYTES] if options.clickhouse else [100, 3000]):
         paths = bulk.clickhouse_paths() if options.clickhouse else map(bulk.path_of, itertools.count())
         print(f"nodes of {size} B in {options.mib} MiB:", measure(server_class, options.mib, size, paths), flush=True)

@@ -10,9 +10,6 @@ import threading
 import time
 from collections.abc import Callable
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib/python")]
-
 import pandotest
 import zkwire
 
@@ -73,7 +70,7 @@ def measure(server: pandotest.Pandod, count: int) -> None:
 def main() -> None:
     if len(sys.argv) not in (2, 3):
         sys.exit(__doc__)
-    pandotest.Pandod.path = pandotest.find_pandod(sys.argv[1])
+    pandotest.Pandod.path = os.path.abspath(sys.argv[1])
     with pandotest.Pandod({"4lw.commands.whitelist": "*"}) as server:
         measure(server, int(sys.argv[2]) if len(sys.argv) == 3 else 1000000)
 

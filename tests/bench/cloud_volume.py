@@ -9,23 +9,19 @@ import contextlib
 import json
 import pathlib
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import compare_kinds  # noqa: E402
-import compare_report  # noqa: E402
-import figures  # noqa: E402
-import pandotest  # noqa: E402
-from compare_round_trips import slow_ensemble  # noqa: E402
-from figures import Round  # noqa: E402
-from load import Group, in_ms  # noqa: E402
-from surroundings import Volume  # noqa: E402
+import compare_kinds
+import compare_report
+import figures
+import pandotest
+from compare_round_trips import slow_ensemble
+from figures import Round
+from load import Group, in_ms
+from surroundings import Volume
 
 CLASSES = {"pando": pandotest.Pandod, "zookeeper": pandotest.ZooKeeper}
 # Writes of this size fill pando's log, which then reuses its segments, as on any server that has run for a while.

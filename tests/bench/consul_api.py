@@ -2,18 +2,14 @@
 """Writes through Consul's KV API, on three pandods and on three Consul servers, all durable. It needs wrk, and the
 Consul that tools/test --apps installs."""
 
-import pathlib
 import random
 import shutil
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import consul_cluster  # noqa: E402
-import figures  # noqa: E402
-from wrk import wrk  # noqa: E402
+import consul_cluster
+import figures
+from wrk import wrk
 
 # 128 random hexadecimal digits, which compress as the values of pando bench do.
 PUTS = """function request()

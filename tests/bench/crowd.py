@@ -1,22 +1,17 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A crowd of clients that watch one subtree recursively, as CuratorCache does, while nodes are created there: the
 rate of events, and what another client's reads take meanwhile. One durable server of pando, and one of ZooKeeper."""
 
 import contextlib
 import json
-import pathlib
 import resource
 import subprocess
-import sys
 from functools import partial
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import compare_kinds  # noqa: E402
-import compare_report  # noqa: E402
-import figures  # noqa: E402
-import pandotest  # noqa: E402
+import compare_kinds
+import compare_report
+import figures
+import pandotest
 
 SHAPES = {1: "One create at a time", 100: "100 creates in flight"}
 WATCHERS = 1000

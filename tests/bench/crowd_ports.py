@@ -1,29 +1,24 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """crowd.py's first shape on the HTTP ports, beside etcd 3.7 and Consul: a crowd watches a prefix, one client writes
 there one key at a time, and another reads. Each system is one durable server. Consul's crowd asks for a single key that
 is written again and again, since the reply for a prefix repeats all its keys. It needs the etcd and Consul that
-tools/test --apps installs, and python3-h2."""
+tools/test --apps installs."""
 
 import contextlib
 import itertools
 import multiprocessing
-import pathlib
 import resource
 import statistics
 import subprocess
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import figures  # noqa: E402
-import grpc_wire  # noqa: E402
-import pandotest  # noqa: E402
-import registries  # noqa: E402
-import web  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import figures
+import grpc_wire
+import pandotest
+import registries
+import web
 
 WATCHERS, MARK = 1000, "crowded"
 ROUNDS = itertools.count()

@@ -6,19 +6,14 @@ moments, and then strikes one member: in turn the ensemble's leader and a follow
 
 import collections
 import contextlib
-import pathlib
 import signal
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import command  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-from deployment import Deployment  # noqa: E402
-from programs import Service  # noqa: E402
+import command
+import command_line
+import ensemble
+from deployment import Deployment
+from programs import Service
 
 JOB = 'date "+leads %s.%N"; exec sleep 1000'
 
@@ -76,10 +71,11 @@ def silent_host_and_member(*args):
 def add_options(parser):
     parser.add_argument("--sessions", type=int, nargs="+", default=[4, 5, 6], help="timeouts in seconds")
     parser.add_argument("--rounds", type=int, default=4)
+    parser.add_argument("--only", metavar="TEXT", help="only the faults whose name has this text")
 
 
 def main():
-    options, server_class = pandotest.arguments(__doc__, add_options)
+    options, server_class = command_line.parse(__doc__, add_options)
     ensemble.enter()
     with Deployment(server_class, 3) as d:
         d.run("pando setup prod " + " ".join(host.host for host in d))

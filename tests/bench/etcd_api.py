@@ -2,18 +2,13 @@
 """etcd's API on three pandods and on three of etcd 3.7, with fsync on, under the same generator (etcd_load.c)."""
 
 import json
-import pathlib
 import statistics
 import subprocess
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import etcd_cluster  # noqa: E402
-import figures  # noqa: E402
-import registries  # noqa: E402
+import etcd_cluster
+import figures
+import registries
 
 FEW = 1000
 PIPELINED = (12, 64)

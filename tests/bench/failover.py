@@ -8,23 +8,18 @@ pause before it reconnects. It is current when its watches are set again and it 
 import concurrent.futures
 import contextlib
 import functools
-import pathlib
 import random
 import resource
 import select
 import socket
 import struct
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import figures  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from load import Group  # noqa: E402
+import figures
+import pandotest
+import zkwire
+from ensemble import Ensemble
+from load import Group
 
 TIMEOUT_S, RETRY_S, PATIENCE_S = 6, 0.1, 60
 SUBTREES, HANDSHAKES = 100, 200

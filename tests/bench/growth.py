@@ -10,18 +10,15 @@ import os
 import re
 import resource
 import subprocess
-import sys
 from functools import partial
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import compare_rows as rows  # noqa: E402
-import figures  # noqa: E402
-import host  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
-from load import Group  # noqa: E402
+import command_line
+import compare_rows as rows
+import figures
+import host
+import pandotest
+from command import TOOL
+from load import Group
 
 rows.Floor.path = os.path.join(os.path.dirname(TOOL), "..", "tests", "bench", "floor")
 HOST = host.Host(patience_s=600)
@@ -132,7 +129,7 @@ def table(server_class, most):
 def main():
     def more(parser):
         parser.add_argument("--most", type=float, help="share of the greatest numbers")
-    options, server_class = pandotest.arguments(__doc__, more)
+    options, server_class = command_line.parse(__doc__, more)
     for cells in table(server_class, options.most or 1):
         print("| %s |" % " | ".join(cells), flush=True)
     print("", *HOST.text(), sep="\n")

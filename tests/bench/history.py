@@ -4,7 +4,6 @@
 
 import argparse
 import json
-import os
 import statistics
 import subprocess
 import sys
@@ -12,13 +11,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import history_wire as hw  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
-from pandotest import Pandod  # noqa: E402
+import command_line
+import history_wire as hw
+from command import TOOL
+from pandotest import Pandod
 
 MOST_QUERY_MS = 50
 FILL_STEP = 50000  # writes that always fit into the recorder's queue
@@ -72,7 +68,7 @@ def main() -> int:
         parser.add_argument("--changes", type=int, default=10_000_000, help="size of the history")
         parser.add_argument("--nodes", type=int, default=100_000, help="nodes that change")
 
-    options, _ = pandotest.arguments(__doc__, more)
+    options, _ = command_line.parse(__doc__, more)
     return 0 if query(options) else 1
 
 

@@ -6,7 +6,6 @@ Each figure is the median of several rounds.
 The status is 1 below 20,000 reads a second, or above 100 ms for the watchers."""
 
 import argparse
-import os
 import resource
 import selectors
 import shutil
@@ -15,13 +14,11 @@ import statistics
 import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python"))
-
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-from wrk import wrk  # noqa: E402
-from pandotest import metric  # noqa: E402
+import command_line
+import httpapi
+import pandotest
+from pandotest import metric
+from wrk import wrk
 
 READS_A_SECOND = 20000
 WATCHERS_MS = 100
@@ -83,14 +80,14 @@ def more_options(parser: argparse.ArgumentParser):
 
 
 def main():
-    options, server_class = pandotest.arguments(__doc__, more_options)
+    options, server_class = command_line.parse(__doc__, more_options)
     if shutil.which("wrk") is None:
         sys.exit("this needs wrk: apt-get install wrk")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
     def median(measure, *args):
         return statistics.median(measure(server, *args) for _ in range(options.rounds))
-    with httpapi.serve(pandotest.Runner(options, server_class), {"httpMaxConnectionsPerAddress": 0}) as server:
+    with httpapi.serve(pandotest.Checks(options), {"httpMaxConnectionsPerAddress": 0}) as server:
         server.api.put("/nodes/read", b"x" * 100)
         rates = {kind: median(read_rate, target, options.seconds)
                  for kind, target in (("JSON", "/nodes/read"), ("raw", "/nodes/read?raw"))}

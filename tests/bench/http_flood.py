@@ -5,21 +5,18 @@ Three members with default timeouts take N pipelined writes, first alone and the
 flooded. Exits with 1 if the flood caused an election or ended a session with a timeout of two seconds."""
 
 import contextlib
-import os
 import selectors
 import subprocess
 import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import command
+import command_line
+import pandotest
+import web
+import zkwire
+from ensemble import Ensemble
 
 PATHS = (b"/metrics", b"/readyz", b"/commands/dump", b"/commands/stats")
 DEPTH = 16
@@ -53,7 +50,7 @@ def main():
         parser.add_argument("--count", type=int, default=1000000)
         parser.add_argument("--clients", type=int, default=200)
 
-    options, server_class = pandotest.arguments(__doc__, more)
+    options, server_class = command_line.parse(__doc__, more)
     with Ensemble(server_class, start=False) as e:
         ports = {member.number: web.Port() for member in e}
         for member in e:

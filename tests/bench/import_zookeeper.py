@@ -14,11 +14,8 @@ import subprocess
 import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
-
-import pandotest  # noqa: E402
-import zkfiles  # noqa: E402
+import command_line
+import zkfiles
 
 MB = 1e6
 
@@ -60,7 +57,7 @@ def main():
         parser.add_argument("--size", type=int, default=100)
         parser.add_argument("--rounds", type=int, default=3)
 
-    options, server_class = pandotest.arguments(__doc__, more)
+    options, server_class = command_line.parse(__doc__, more)
     with server_class(start=False) as server:
         source = os.path.join(server.folder, "zookeeper")
         # in a child: a process inherits the peak memory of the one that starts it

@@ -17,14 +17,11 @@ import shutil
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "lib/python"), os.path.join(HERE, "..", "cost")]
-
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from lockstep import Counts, Scheduler  # noqa: E402
-from lockstep_servers import SETTINGS, Session, history_bytes, one_server, three_servers  # noqa: E402
+import command_line
+import pandotest
+import zkwire
+from lockstep import Counts, Scheduler
+from lockstep_servers import SETTINGS, Session, history_bytes, one_server, three_servers
 
 SESSIONS = 16
 IN_FLIGHT = 32
@@ -112,7 +109,7 @@ def main() -> None:
         parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="configure the servers")
         parser.add_argument("--functions", type=int, default=20, help="how many of the costliest to list")
 
-    options, _ = pandotest.arguments(__doc__, more)
+    options, _ = command_line.parse(__doc__, more)
     if shutil.which("valgrind") is None:
         sys.exit("valgrind is not installed")
     costs = measure(options)

@@ -8,19 +8,15 @@ with --watch-cache=false, which reads the store as the filling of a cache does."
 import base64
 import contextlib
 import json
-import pathlib
 import random
-import sys
 import time
 from functools import partial
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
-
-import figures  # noqa: E402
-import kube  # noqa: E402
-from cpu_clock import cpu_seconds  # noqa: E402
-from kube_store import Store  # noqa: E402
+import ensemble
+import figures
+import kube
+from cpu_clock import cpu_seconds
+from kube_store import Store
 
 SECRET_BYTES = 500000
 SECRETS = "/api/v1/namespaces/default/secrets"
@@ -70,7 +66,7 @@ def main():
     parser = figures.parser(__doc__, rounds=30)
     parser.add_argument("--megabytes", type=int, default=200, help="of Secrets")
     options = parser.parse_args()
-    kube.isolate()
+    ensemble.must_enter()
     run = figures.Run(options)
     for kind in KINDS:  # one at a time, since both have the same addresses
         with run.surviving(kind), contextlib.ExitStack() as stack:

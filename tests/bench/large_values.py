@@ -6,20 +6,15 @@ A run takes about three minutes, and ZooKeeper's logs take some 20 GB.
 
 import argparse
 import contextlib
-import pathlib
-import sys
 from functools import partial
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import compare_kinds  # noqa: E402
-import compare_report  # noqa: E402
-import compare_rows  # noqa: E402
-import figures  # noqa: E402
-import pandotest  # noqa: E402
-from figures import Round  # noqa: E402
-from load import Group  # noqa: E402
+import compare_kinds
+import compare_report
+import compare_rows
+import figures
+import pandotest
+from figures import Round
+from load import Group
 
 CLIENTS_BY_KB = {10: 16, 100: 8, 900: 3}
 TITLES = {"random": "Random bytes", "json": "JSON with one changed field"}

@@ -29,8 +29,5 @@ executable('crowd', 'crowd.c', dependencies: [rt_dep, threads_dep], include_dire
 executable('drain', 'drain.c')
 
 # The delays of the links and disks in surroundings.py.
-delay_line_exe = executable('delay_line', 'delay_line.c')
+executable('delay_line', 'delay_line.c')
 executable('slow_syncs', 'slow_syncs.c', dependencies: threads_dep)
-
-test('bad-days-verdict', find_program('/usr/bin/python3', 'python3'), args: files('test_bad_days.py'), suite: 'tidy',
-  timeout: 120)

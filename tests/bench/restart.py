@@ -7,17 +7,12 @@ the last acknowledgement; behind another kill -9 a moment after that start, when
 yet; and behind an orderly stop. A start ends with the first answer to a client. `fill` is what the clients saw."""
 
 import json
-import os
 import re
 import subprocess
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
+import command_line
+from command import TOOL
 
 MB = 1e6
 COLUMNS = ("filled", "killed", "again", "stopped")
@@ -66,7 +61,7 @@ def more(parser):
 
 
 def main():
-    options, server_class = pandotest.arguments(__doc__, more)
+    options, server_class = command_line.parse(__doc__, more)
     print("%-14s" % "fill, 1/s" + "".join("%-18s" % name for name in COLUMNS))
     for _ in range(options.rounds):
         found, filled = one_round(server_class, options)

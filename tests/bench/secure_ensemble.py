@@ -10,18 +10,15 @@ import pathlib
 import sys
 from functools import partial
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import command  # noqa: E402
-import compare_kinds  # noqa: E402
-import compare_report  # noqa: E402
-import compare_rows  # noqa: E402
-import ensemble  # noqa: E402
-import figures  # noqa: E402
-import pandotest  # noqa: E402
-from deployment import Deployment  # noqa: E402
-from load import Group  # noqa: E402
+import command
+import compare_kinds
+import compare_report
+import compare_rows
+import ensemble
+import figures
+import pandotest
+from deployment import Deployment
+from load import Group
 
 LOADS = {
     "Reads, pipelined": "get",

@@ -11,20 +11,18 @@ import subprocess
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "lib/python"))
+import compare_report
+import etcd_cluster
+import figures
+import golang
+import jvm
+import services_systems as systems
+import surroundings
+import vault_server
+import wires
+from compare_kinds import use_default_java
 
-import compare_report  # noqa: E402
-import etcd_cluster  # noqa: E402
-import figures  # noqa: E402
-import golang  # noqa: E402
-import jvm  # noqa: E402
-import services_systems as systems  # noqa: E402
-import surroundings  # noqa: E402
-import vault_server  # noqa: E402
-import wires  # noqa: E402
-from compare_kinds import use_default_java  # noqa: E402
+HERE = pathlib.Path(__file__).resolve().parent
 
 MEMBERS_US, CLIENT_US, PAUSE_US = 1000, 200, 1000
 KEYS = 10000  # as in Shapes.java

@@ -6,14 +6,11 @@ reach a member through a proxy that limits the bandwidth and adds a delay.
 the link, to that of the last. `serving` is from the member's start until it has loaded the snapshot and follows."""
 
 import os
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import pandotest  # noqa: E402
-from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log  # noqa: E402
+import command_line
+import pandotest
+from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log
 
 LINKS = ["4,0,8", "100,100,64"]
 PATIENCE = 90
@@ -53,7 +50,7 @@ def main():
         parser.add_argument("--sender", help="another pandod for the members that have the data")
         parser.add_argument("--receiver", help="another pandod for the member that is behind")
 
-    options, server_class = pandotest.arguments(__doc__, more)
+    options, server_class = command_line.parse(__doc__, more)
     for link in options.link or LINKS:
         megabits, round_trip_ms, megabytes = map(int, link.split(","))
         result = measure(options, server_class, megabits, round_trip_ms, megabytes)

@@ -5,17 +5,14 @@ a session timeout of 6 s, which is what counts with ZooKeeper."""
 
 import argparse
 import contextlib
-import os
 import statistics
 import subprocess
 import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-from ensemble import Ensemble  # noqa: E402
-import pandotest  # noqa: E402
+import command_line
+import pandotest
+from ensemble import Ensemble
 
 PATIENCE = 60
 
@@ -53,7 +50,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main() -> None:
-    options, server_class = pandotest.arguments(__doc__, add_arguments)
+    options, server_class = command_line.parse(__doc__, add_arguments)
     with Ensemble(server_class, settings={"tickTime": 2000}) as ensemble:
         seconds = measure(ensemble, options.scheduler, options.kills)
     print("takeover after kill -9, %d times: median %.2f s, shortest %.2f s, longest %.2f s"

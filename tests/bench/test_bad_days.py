@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The verdict of bad_days.py, on a day whose rounds are given."""
 
 import pathlib
@@ -7,9 +6,11 @@ import tempfile
 import unittest
 from unittest import mock
 
-sys.dont_write_bytecode = True
+import pytest
 
-import bad_days  # noqa: E402
+import bad_days
+
+pytestmark = pytest.mark.no_asan
 
 
 def status(key, ours, theirs, planned=None):
@@ -60,7 +61,3 @@ class Verdict(unittest.TestCase):
     def test_only_our_own_faults_fail(self):
         self.assertEqual(status("disconnections", [0, 0, 1], [9, 9, 9]), 1)
         self.assertEqual(status("disconnections", [0, 0, 0], [9, 9, 9]), 0)
-
-
-if __name__ == "__main__":
-    unittest.main(buffer=True)

@@ -19,13 +19,11 @@ import sys
 import tempfile
 from collections.abc import Iterable
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import Pandod, Server  # noqa: E402
+import command_line
+import pandotest
+from command import TOOL
+from ensemble import Ensemble
+from pandotest import Pandod, Server
 
 IO_THREADS = 8
 SETTINGS = {"ioThreads": IO_THREADS, "maxClientCnxns": 0, "maxSessionTimeout": 600000}
@@ -131,7 +129,7 @@ def main() -> None:
     def more(parser: argparse.ArgumentParser) -> None:
         parser.add_argument("parts", nargs="*", metavar="PART", help="which to run (default: both)")
 
-    options, _ = pandotest.arguments(__doc__, more)
+    options, _ = command_line.parse(__doc__, more)
     if unknown := set(options.parts) - set(parts):
         sys.exit(f"unknown part {unknown.pop()}; there are {', '.join(parts)}")
     for name in options.parts or parts:

@@ -16,14 +16,11 @@ import subprocess
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
-
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import pandotest
+import pki
+import zkwire
+from command import TOOL
+from ensemble import Ensemble
 
 LEAST_SHARE = 0.5
 MOST_KIB = 32
@@ -113,7 +110,6 @@ def main():
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--connections", type=int, default=3000, help="idle ones")
     options = parser.parse_args()
-    pandotest.Pandod.path = pandotest.find_pandod()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
         bench = Bench(options, folder)

@@ -6,19 +6,15 @@ import argparse
 import ctypes
 import multiprocessing
 import os
-import pathlib
 import re
 import resource
-import sys
 import tempfile
 import time
 from multiprocessing.connection import Connection
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import pandotest  # noqa: E402
-import pki  # noqa: E402
+import command_line
+import pandotest
+import pki
 
 CLIENTS_PER_PROCESS = 250
 PATIENCE_MS = 300000
@@ -51,7 +47,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def main() -> None:
-    options, server_class = pandotest.arguments(__doc__, add_options)
+    options, server_class = command_line.parse(__doc__, add_options)
     most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     with tempfile.TemporaryDirectory() as directory:

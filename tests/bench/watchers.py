@@ -1,33 +1,28 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The time from a write until the watchers of its key have heard of it, on pando's three ports, etcd 3.7
 and Consul. Each system has three durable members, and each watcher its own connection to the leader. The rounds
-alternate. It needs the etcd and Consul that tools/test --apps installs, and python3-h2.
+alternate. It needs the etcd and Consul that tools/test --apps installs.
 
 While the clock runs, the client only notes when each socket becomes readable, so every protocol costs it the same.
 It reads and checks the events afterwards."""
 
 import contextlib
 import os
-import pathlib
 import resource
 import select
 import socket
 import statistics
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import figures  # noqa: E402
-import grpc_wire  # noqa: E402
-import pandotest  # noqa: E402
-import registries  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from cpu_clock import cpu_seconds  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import figures
+import grpc_wire
+import pandotest
+import registries
+import web
+import zkwire
+from cpu_clock import cpu_seconds
 
 VALUE_BYTES = 128
 QUIET_S = 0.02

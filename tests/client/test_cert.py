@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """pando cert, with the openssl command as the judge of what it issues and the source of what it checks."""
 
 import json
 import os
 import stat
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import expect, pando  # noqa: E402
+import pki
+from command import expect, pando
 
 
 def verifies(cert, *options):
@@ -23,7 +19,15 @@ def verifies(cert, *options):
     return True
 
 
-def issuing(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    with tempfile.TemporaryDirectory(prefix="pando-cert-") as folder:
+        os.chdir(folder)
+        yield
+
+
+def test_issuing(t):
+    """Init and issue."""
     os.umask(0)
     expect(t, pando("cert", "init", "pki"), 0, "pki/ca.crt")
     expect(t, pando("cert", "issue", "pki", "zoo1", "--member", "zoo1.example.net,10.0.0.1,[::1]"), 0, "member CN=zoo1")
@@ -52,7 +56,8 @@ def issuing(t):
     expect(t, pando("cert", "issue", "nowhere", "app"), 1, "pando cert init")
 
 
-def checking(t):
+def test_checking(t):
+    """Check."""
     def findings(who, *options):
         status, text = pando("-o", "json", "cert", "check", who.cert, "--ca", ca.cert, "--key", who.key, *options)
         found = [(c["check"], c["result"]) for c in json.loads(text)["checks"] if c["result"] not in ("ok", "skipped")]
@@ -83,16 +88,3 @@ def checking(t):
     expect(t, pando("cert", "check", good.key), 1, "no certificate in it")
     expect(t, pando("cert", "init", "short", "--lifetime", "10d"), 0)
     expect(t, pando("cert", "check", "short/ca.crt"), 0, "warning: the certificate expires", "a CA")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with tempfile.TemporaryDirectory(prefix="pando-cert-") as folder:
-        os.chdir(folder)
-        runner.run("init and issue", issuing)
-        runner.run("check", checking)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

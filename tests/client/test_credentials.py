@@ -1,22 +1,21 @@
-#!/usr/bin/env python3
 """Commands that keep running while their password or certificate is replaced, or refused for good."""
 
 import contextlib
 import os
-import pathlib
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import accounts  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import TOOL, environment, expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from programs import Service  # noqa: E402
+import accounts
+import built
+import logins
+import pandotest
+import pki
+from command import TOOL, environment, expect, pando
+from ensemble import Ensemble
+from programs import Service
+
+pytestmark = pytest.mark.needs("sasl")
 
 PATIENCE = 120
 SUPER = {logins.SUPER_DIGEST: logins.digest_id("root:secret")}
@@ -40,7 +39,7 @@ def ends(t, program, *texts, status=7):
 
 def start_schedulers(t, stack, servers, **variables):
     """A leader and a standby of scheduler.c, which stands for the library's users."""
-    pair = [stack.enter_context(Service([os.environ["PANDO_SCHEDULER"], servers, name], env=environment(**variables)))
+    pair = [stack.enter_context(Service([built.SCHEDULER, servers, name], env=environment(**variables)))
             for name in "ab"]
     t.ok(pair[0].wait_until(lambda: any(" leads " in one.output.text() for one in pair), "a leader"), "one leads")
     return pair
@@ -81,7 +80,15 @@ def start_all(t, stack, server, root, *login):
     return programs
 
 
-def new_password(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    os.umask(0o077)
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder, contextlib.chdir(folder):
+        yield
+
+
+def test_new_password(t):
+    """Each command takes a new password, and ends without one."""
     for folder in "new", "old", "gone":
         os.mkdir(folder)
         logins.write(folder + "/app.password", "one\n")
@@ -128,7 +135,8 @@ def comes_back(t, program):
                             program.output.lines.count("started") > 1, "its return"), "it leads")
 
 
-def unusable_file(t):
+def test_unusable_file(t):
+    """An unusable file keeps its last value."""
     with t.server(ACCOUNTS) as server, contextlib.ExitStack() as stack:
         set_password(server, "one")
         programs = [leader_of(t, stack, "/" + name, "-s", server.hosts, "--auth-file",
@@ -143,7 +151,8 @@ def unusable_file(t):
             comes_back(t, program)
 
 
-def sasl_and_certificates(t):
+def test_sasl_and_certificates(t):
+    """The same for SASL, a certificate and its password."""
     ca, port = pki.CA(os.getcwd()), pandotest.free_port()
     revoked, renewed = ca.client("revoked"), ca.client("renewed")
     pki.write("crl.pem", pki.read(ca.crl()))
@@ -176,24 +185,10 @@ def sasl_and_certificates(t):
         comes_back(t, tls["new"])
 
 
-def no_quorum(t):
+def test_no_quorum(t):
+    """A member without a quorum says so."""
     with Ensemble(t.server_class, 3) as members:
         for member in members.others(members.wait_leader()):
             member.kill9()
         t.ok(pandotest.wait_until(lambda: "it has no quorum" in pando(members, "--timeout", "5s", "ls", "/")[1],
                                   "the cause"), "the members that are down do not hide it")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    os.umask(0o077)
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder, contextlib.chdir(folder):
-        t.run("each command takes a new password, and ends without one", new_password)
-        t.run("an unusable file keeps its last value", unusable_file)
-        t.run("the same for SASL, a certificate and its password", sasl_and_certificates)
-        t.run("a member without a quorum says so", no_quorum)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

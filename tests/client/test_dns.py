@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Which queries the real resolver sends for pando and pandod, in a network of the test's own."""
 
 import contextlib
@@ -10,13 +9,13 @@ import sys
 import tempfile
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import wires  # noqa: E402
-from command import expect, pando  # noqa: E402
+import ensemble
+import wires
+from command import expect, pando
+
+pytestmark = pytest.mark.usefixtures("own_network")
 
 A, AAAA = 1, 28
 queries = []
@@ -50,7 +49,8 @@ def add_address(prefix, address, device):
     subprocess.run([*prefix, "ip", "addr", "add", address, "dev", device, "nodad"], check=True)
 
 
-def link_local(t):
+def test_link_local(t):
+    """A host without IPv6 sends no AAAA query."""
     if not os.path.exists("/proc/net/if_inet6"):
         t.skip("this kernel has no IPv6")
     with ensemble.Ensemble(t.server_class, start=False) as members, tempfile.NamedTemporaryFile("w") as conf:
@@ -85,7 +85,8 @@ def link_local(t):
         t.eq(set(queries), {A}, "the members' queries, with IPv6 disabled")
 
 
-def hosts_file(t):
+def test_hosts_file(t):
+    """A name for ::1 in /etc/hosts keeps that address."""
     if not os.path.exists("/proc/net/if_inet6"):
         t.skip("this kernel has no IPv6")
     with contextlib.closing(wires.Wires()), tempfile.NamedTemporaryFile("w") as hosts, t.server(start=False) as server:
@@ -96,17 +97,3 @@ def hosts_file(t):
         server.start()
         for name in "only6", "long6":
             expect(t, pando("-s", "%s:%d" % (name, server.port), "ls", "/"), 0)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    runner.run("a host without IPv6 sends no AAAA query", link_local)
-    runner.run("a name for ::1 in /etc/hosts keeps that address", hosts_file)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,14 +1,24 @@
-#!/usr/bin/env python3
-"""test_exports.py MAP LIBRARY HEADER...: what the headers declare, what the map lists and what the library exports
-is the same."""
+"""What the headers declare, what the map lists and what the library exports is the same."""
 
 import re
 import subprocess
-import sys
+
+import pytest
+
+import built
+
+LIBRARIES = [built.library("libclient", "pando"), built.library("recipes", "pando-recipes")]
 
 
-def main():
-    version_map, library, *headers = sys.argv[1:]
+@pytest.mark.parametrize("library, version_map, headers", [
+    pytest.param(LIBRARIES[0], built.ROOT / "libclient/libpando.map",
+                 [built.ROOT / "libclient" / name for name in
+                  ("sync/sy_guard.h", "include/pando/pando.h", "include/pando/history.h")],
+                 id="libpando"),
+    pytest.param(LIBRARIES[1], built.ROOT / "recipes/libpando-recipes.map",
+                 list(built.ROOT.glob("recipes/include/pando/*.h")), id="libpando-recipes"),
+])
+def test_exports(library, version_map, headers):
     declared = set()
     for header in headers:
         with open(header, encoding="utf-8") as file:
@@ -26,9 +36,4 @@ def main():
         findings += ["%s is in %s, but not in a header" % (name, what) for name in sorted(names - declared)]
         findings += ["%s is in a header, but not in %s" % (name, what) for name in sorted(declared - names)]
     findings += ["%s has no version" % name for name in sorted(exported) if "@" not in name and name not in versions]
-    print("\n".join(findings + ["%d functions" % len(declared)]))
-    return 1 if findings or not declared else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert declared and not findings

@@ -1,23 +1,26 @@
-#!/usr/bin/env python3
-"""test_lease.py HOLDER: a lock's holder learns of its loss, although its connection seems well."""
+"""A lock's holder learns of its loss, although its connection seems well."""
 
 import contextlib
-import os
 import socket
 import struct
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import Runner, wait_until  # noqa: E402
-from programs import Program  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from slow_links import SlowEnsemble  # noqa: E402
+import built
+import ensemble
+import zkwire
+from pandotest import Checks, wait_until
+from programs import Program
+from proxy import Proxy
+from slow_links import SlowEnsemble
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain"),
+    Variant("zookeeper", pytest.mark.slow, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
+HOLDER = built.target("tests/client/client_holder")
 
 EVENT = struct.pack(">iiqiiii2s", 30, -1, 1, 0, 3, 3, 2, b"/e")
 
@@ -46,7 +49,14 @@ class Stalling(Proxy):
             pass
 
 
-def stalled_requests(t: Runner, holder: str) -> None:
+@pytest.fixture
+def holder():
+    return HOLDER
+
+
+@pytest.mark.when(zookeeper=False)
+def test_stalled_requests(t: Checks, holder: str) -> None:
+    """A holder whose requests stall while events arrive is told."""
     with t.server() as server, Stalling(server.address) as proxy, Program(holder, proxy.hosts, "5000") as first:
         first.line("TAKEN")
         proxy.stalled = True
@@ -64,7 +74,10 @@ class Narrow(Proxy):
                 threading.Event().wait(1 / 300)
 
 
-def many_locks(t: Runner, holder: str) -> None:
+@pytest.mark.when(zookeeper=True)
+@pytest.mark.usefixtures("own_network")
+def test_many_locks(t: Checks, holder: str) -> None:
+    """A leader gets 600 locks through a slow link, and still leads."""
     with t.server() as server, Narrow(server.address) as proxy, Program(holder, proxy.hosts, "10000", "600") as leader:
         wait_until(lambda: {"ALL", "LOST"} & set(events(leader)), "the locks", 120, pause=0.2)
         t.eq(events(leader), ["TAKEN", "ALL"], "the events")
@@ -77,8 +90,11 @@ class Unanswered(Proxy):
         client.sendall(server.recv(65536))
 
 
-def burst_of_claims(t: Runner, holder: str) -> None:
-    """So they can share one sync."""
+@pytest.mark.when(zookeeper=False)
+def test_burst_of_claims(t: Checks, holder: str) -> None:
+    """A quiet client sends 64 claims before any is answered.
+
+    So they can share one sync."""
     with t.server({"maxSessionTimeout": 40000}) as server, server.client(timeout=40000) as observer, \
             Unanswered(server.address) as proxy, Program(holder, proxy.hosts, "40000", "64") as leader:
         wait_until(lambda: observer.err("exists", "/items/63") == 0, "the last claim", 25)
@@ -95,8 +111,10 @@ class Slow(Proxy):
                 threading.Event().wait(len(data) / 2e6)
 
 
-def large_cache(t: Runner, holder: str) -> None:
-    """The small values come first, so that the link seems fast."""
+def test_large_cache(t: Checks, holder: str) -> None:
+    """A leader loads 30 MB through a slow link, and still leads.
+
+    The small values come first, so that the link seems fast."""
     with t.server() as server, server.client() as client, Slow(server.address) as proxy:
         client.must("multi", [("create", path) for path in ("/c", *("/c/%d" % i for i in range(1000)))])
         for i in range(300):
@@ -106,8 +124,11 @@ def large_cache(t: Runner, holder: str) -> None:
             t.eq(events(leader), ["TAKEN", "ALL"], "the events")
 
 
-def long_pipeline(t: Runner) -> None:
-    """Like kazoo, it sends no ping while replies arrive."""
+@pytest.mark.when(zookeeper=False)
+def test_long_pipeline(t: Checks) -> None:
+    """A client that is still reading its replies keeps its session.
+
+    Like kazoo, it sends no ping while replies arrive."""
     with t.server() as server, server.client(timeout=40000) as observer, server.client(timeout=4000) as reader:
         reader.must("create", "/leader", bytes(100000), flags=zkwire.EPHEMERAL)
         reader.send_bytes(reader.encode("get", "/leader") * 2000)
@@ -121,8 +142,12 @@ def time_of(holder: Program, event: str) -> int:
     return int(holder.line(event).split()[1])
 
 
-def cut_off_follower(t: Runner, holder: str) -> None:
-    """The session has two ticks, the least that ZooKeeper grants by default. The follower answers for much longer."""
+@pytest.mark.when(zookeeper=True)
+@pytest.mark.usefixtures("own_network")
+def test_cut_off_follower(t: Checks, holder: str) -> None:
+    """A holder at a cut-off follower is told before the next one.
+
+    The session has two ticks, the least that ZooKeeper grants by default. The follower answers for much longer."""
     # A ZooKeeper that misjudges the first election tries again only after initLimit.
     with ensemble.Ensemble(t.server_class, settings={"tickTime": 4000, "initLimit": 5, "syncLimit": 8}) as members:
         leader = members.wait_leader()
@@ -142,10 +167,14 @@ def cut_off_follower(t: Runner, holder: str) -> None:
                 t.ok(lead_ms > 0, "the first holder is told first")
 
 
-def stale_verdict(t: Runner, holder: str) -> None:
-    """The follower answers the second handshake with the leader's verdict on the first, and is cut off."""
+@pytest.mark.when(zookeeper=True)
+@pytest.mark.usefixtures("own_network")
+def test_stale_verdict(t: Checks, holder: str) -> None:
+    """A follower's stale verdict renews no lease.
+
+    The follower answers the second handshake with the leader's verdict on the first, and is cut off."""
     settings = {"tickTime": 1000, "initLimit": 20, "syncLimit": 60}
-    with SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0, settings) as members:
+    with SlowEnsemble(t.server_class, built.DETOUR, 0, settings) as members:
         for member in members:
             member.start()
         leader = members.wait_whole()
@@ -164,25 +193,3 @@ def stale_verdict(t: Runner, holder: str) -> None:
             with Program(holder, leader.hosts, "60000") as second:
                 lead_ms = time_of(second, "TAKEN") - time_of(first, "LOST")
                 t.ok(lead_ms > 0, "the first holder is told %d ms before the next one" % lead_ms)
-
-
-def main() -> None:
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("holder"))
-    runner = Runner(options, server_class)
-    if runner.real:
-        ensemble.enter()
-        if ensemble.uncuttable:
-            pandotest.lacks_privilege(ensemble.uncuttable)
-        runner.run("a leader gets 600 locks through a slow link, and still leads", many_locks, options.holder)
-        runner.run("a holder at a cut-off follower is told before the next one", cut_off_follower, options.holder)
-        runner.run("a follower's stale verdict renews no lease", stale_verdict, options.holder)
-    else:
-        runner.run("a holder whose requests stall while events arrive is told", stalled_requests, options.holder)
-        runner.run("a quiet client sends 64 claims before any is answered", burst_of_claims, options.holder)
-        runner.run("a client that is still reading its replies keeps its session", long_pipeline)
-    runner.run("a leader loads 30 MB through a slow link, and still leads", large_cache, options.holder)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

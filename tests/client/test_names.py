@@ -1,24 +1,24 @@
-#!/usr/bin/env python3
-"""test_names.py HOLDER MODULE: one bad address, or a bad name server, is no outage. MODULE is fake_names.c."""
+"""One bad address, or a bad name server, is no outage. fake_names.c plays the name server."""
 
 import contextlib
 import json
 import os
 import socket
-import sys
 import tempfile
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import DEGRADED, TOOL, expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import Runner, free_port, wait_until  # noqa: E402
-from programs import Program, Service  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import built
+import pki
+from command import DEGRADED, TOOL, expect, pando
+from ensemble import Ensemble
+from pandotest import Checks, free_port, wait_until
+from programs import Program, Service
+from proxy import Proxy
+
+HOLDER = built.target("tests/client/client_holder")
+FAKE_NAMES = built.target("tests/client/fake_names.so")
 
 
 class Names:
@@ -43,7 +43,20 @@ class OnePort(Ensemble):
         return "127.0.0.%d" % number, (self.port, free_port(), free_port())
 
 
-def hanging_member(t: Runner, names: Names) -> None:
+@pytest.fixture(scope="module")
+def names():
+    with tempfile.TemporaryDirectory(prefix="pando-names-") as directory:
+        names = Names(FAKE_NAMES, directory)
+        yield names
+
+
+@pytest.fixture
+def holder():
+    return HOLDER
+
+
+def test_hanging_member(t: Checks, names: Names) -> None:
+    """A scheduler keeps leading when its member behind one name hangs."""
     with OnePort(t.server_class) as members:
         names.answer(*(member.host for member in members))
         servers = "zk.test:%d" % members.port
@@ -63,7 +76,8 @@ def hanging_member(t: Runner, names: Names) -> None:
             t.eq(scheduler.process.wait(), 0, "the job ran to its end: " + scheduler.output.text())
 
 
-def bad_name_server(t: Runner, names: Names, holder: str) -> None:
+def test_bad_name_server(t: Checks, names: Names, holder: str) -> None:
+    """The last addresses serve while lookups fail or hang."""
     names.answer("127.0.0.1")
     with t.server() as server, Proxy(server.address) as proxy:
         with Program(*names.prefix, holder, proxy.hosts.replace("127.0.0.1", "zk.test"), "20000") as program:
@@ -76,7 +90,8 @@ def bad_name_server(t: Runner, names: Names, holder: str) -> None:
                 t.ok(lines[0].startswith("SURE"), "with lookups that %s: %s" % (answer or "fail", lines))
 
 
-def new_address(t: Runner, names: Names, holder: str) -> None:
+def test_new_address(t: Checks, names: Names, holder: str) -> None:
+    """A name's new address is found."""
     names.answer("127.0.0.2")
     with t.server() as server, socket.create_server(("127.0.0.2", server.port)) as old:
         with Program(*names.prefix, holder, "zk.test:%d" % server.port, "20000") as program:
@@ -86,14 +101,16 @@ def new_address(t: Runner, names: Names, holder: str) -> None:
             t.ok("(127.0.0.1)" in program.line("TAKEN"), "the new address")
 
 
-def gone_name(t: Runner, names: Names) -> None:
+def test_gone_name(t: Checks, names: Names) -> None:
+    """A name that is gone explains its dead address."""
     names.answer("127.0.0.1", "once")
     with contextlib.ExitStack() as stack:
         server = switched_off_host(stack).replace("127.0.0.1", "zk.test")
         expect(t, pando("-s", server, "--timeout", "8s", "ls", "/", **names.env), 8, "not known")
 
 
-def tunnel(t: Runner, names: Names, holder: str) -> None:
+def test_tunnel(t: Checks, names: Names, holder: str) -> None:
+    """An address that was dead is used again while its name is gone."""
     names.answer("127.0.0.1", "once")
     with t.server({"maxSessionTimeout": 40000}, port=free_port()) as server, \
             Program(*names.prefix, holder, "zk.test:%d" % server.port, "40000") as program:
@@ -117,8 +134,10 @@ def switched_off_host(stack: contextlib.ExitStack) -> str:
     return "%s:%d" % address
 
 
-def bad_list(t: Runner, names: Names, holder: str) -> None:
-    """Two fifths of the session are left at least, which is several times what design.md asks for."""
+def test_bad_list(t: Checks, names: Names, holder: str) -> None:
+    """Holders outlast an outage, with dead, refusing and unresolvable servers.
+
+    Two fifths of the session are left at least, which is several times what design.md asks for."""
     names.answer("gone")
     with contextlib.ExitStack() as stack, t.server({"maxSessionTimeout": 40000}, port=free_port()) as server:
         servers = ",".join([server.hosts, "gone.test", "127.0.0.1:%d" % free_port(), switched_off_host(stack)])
@@ -134,7 +153,9 @@ def bad_list(t: Runner, names: Names, holder: str) -> None:
         t.eq({one.output.lines[2].split()[0] for one in holders}, {"SURE"}, "the events")
 
 
-def shared_timeout(t: Runner) -> None:
+@pytest.mark.usefixtures("names")
+def test_shared_timeout(t: Checks) -> None:
+    """Silent servers share --timeout."""
     with contextlib.ExitStack() as stack:
         silent = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
         servers = ",".join("%s:%d" % one.getsockname() for one in silent)
@@ -144,7 +165,8 @@ def shared_timeout(t: Runner) -> None:
             one.accept()[0].close()  # raises unless it was tried
 
 
-def blanks(t: Runner, names: Names) -> None:
+def test_blanks(t: Checks, names: Names) -> None:
+    """Blanks around servers are ignored."""
     with t.server() as server:
         servers = "127.0.0.1:%d , %s " % (free_port(), server.hosts)
         expect(t, pando("-s", servers + "/zookeeper", "ls", "/", **names.env), 0, "quota")
@@ -152,7 +174,8 @@ def blanks(t: Runner, names: Names) -> None:
         expect(t, pando("-s", server.hosts + " " + server.hosts, "ls", "/", **names.env), 2, "expected HOST:PORT")
 
 
-def two_families(t: Runner, names: Names) -> None:
+def test_two_families(t: Checks, names: Names) -> None:
+    """Status shows a host with IPv4 and IPv6 addresses once."""
     names.answer("::1", "127.0.0.1", "127.0.0.1")
     with t.server() as server:
         name = "zk.test:%d" % server.port
@@ -161,7 +184,8 @@ def two_families(t: Runner, names: Names) -> None:
         expect(t, pando("-s", name, "bench", "--count", "10", "--warmup", "0", "get", **names.env), 0)
 
 
-def one_family(t: Runner, names: Names) -> None:
+def test_one_family(t: Checks, names: Names) -> None:
+    """Other address families are asked for only when they are needed."""
     with t.server() as server:
         for name, *words in ("zk", "drops-aaaa"), ("zk", "other-family"), ("localhost", "::1", "other-family"):
             names.answer(*words, "127.0.0.1")
@@ -169,7 +193,8 @@ def one_family(t: Runner, names: Names) -> None:
                 expect(t, pando("-s", "%s.test:%d" % (name, server.port), *command, **names.env), 0)
 
 
-def certificates(t: Runner, names: Names) -> None:
+def test_certificates(t: Checks, names: Names) -> None:
+    """Certificates are checked against the name."""
     names.answer("127.0.0.2", "127.0.0.1")
     ca, port = pki.CA(names.directory), free_port()
     member = ca.member("zk", ["zk.test"])
@@ -180,27 +205,3 @@ def certificates(t: Runner, names: Names) -> None:
         for command in (["ls", "/"], ["status"]):
             status, text = pando("-s", "other.test:%d" % port, *command, **env)
             t.ok(status != 0 and "certificate" in text and "no response" not in text, "another name: " + text)
-
-
-def main() -> None:
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("paths", nargs=2))
-    runner = Runner(options, server_class)
-    holder, module = options.paths
-    with tempfile.TemporaryDirectory(prefix="pando-names-") as directory:
-        names = Names(module, directory)
-        runner.run("a scheduler keeps leading when its member behind one name hangs", hanging_member, names)
-        runner.run("the last addresses serve while lookups fail or hang", bad_name_server, names, holder)
-        runner.run("a name's new address is found", new_address, names, holder)
-        runner.run("a name that is gone explains its dead address", gone_name, names)
-        runner.run("an address that was dead is used again while its name is gone", tunnel, names, holder)
-        runner.run("holders outlast an outage, with dead, refusing and unresolvable servers", bad_list, names, holder)
-        runner.run("silent servers share --timeout", shared_timeout)
-        runner.run("blanks around servers are ignored", blanks, names)
-        runner.run("status shows a host with IPv4 and IPv6 addresses once", two_families, names)
-        runner.run("other address families are asked for only when they are needed", one_family, names)
-        runner.run("certificates are checked against the name", certificates, names)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The manual pages of libpando: each public name is on one, and each example compiles and prints what the page says.
 An example is a block with a main; what it prints stands behind "It prints". Servers that it names are replaced by the
 test's own."""
@@ -6,15 +5,16 @@ test's own."""
 import os
 import re
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python"), os.path.join(HERE, "../../man")]
+import pytest
 
-import manual  # noqa: E402
-import pandotest  # noqa: E402
+import built
+import manual
+import pandotest
+
+pytestmark = pytest.mark.no_asan
+LIBRARY = built.library("libclient", "pando")
 
 INCLUDES = [os.path.join(pandotest.ROOT, library, "include") for library in ("common", "libclient", "recipes")]
 PATIENCE = 300
@@ -45,8 +45,10 @@ def examples(text):
         yield m[1], after[1] if after else None
 
 
-def names(t):
-    """Catches a declaration that the parser of man/from_headers.py overlooks."""
+def test_names(t):
+    """Every public name is on a page.
+
+    Catches a declaration that the parser of man/from_headers.py overlooks."""
     name = re.compile(r"\b(?:pando|PANDO)_\w+\b(?<!_)(?<!_H)")
     declared = set(name.findall(headers()))
     t.ok(len(declared) > 400, "names found in the headers")
@@ -61,7 +63,7 @@ def example(t, server, where, program, prints):
         with open(source, "w", encoding="utf-8") as file:
             # a busy machine gets more time than the page's reader
             file.write(program.replace("127.0.0.1:2181", server.hosts).replace("10000", "100000"))
-        library = os.environ["PANDO_LIBRARY"]
+        library = LIBRARY
         command = ["cc", "-Wall", "-Wextra", "-Wno-unused-parameter", "-Werror",
                    *("-I" + folder for folder in INCLUDES), "-o", binary, source]
         done = subprocess.run(command + [library, "-Wl,-rpath," + os.path.dirname(library)], stdout=subprocess.PIPE,
@@ -73,7 +75,8 @@ def example(t, server, where, program, prints):
         t.eq(done.stdout.decode(), prints, "%s prints" % where)
 
 
-def run_examples(t):
+def test_run_examples(t):
+    """The examples do what they say."""
     with t.server() as server:
         count = 0
         for name, text in pages():
@@ -81,15 +84,3 @@ def run_examples(t):
                 example(t, server, name, program, prints)
                 count += 1
         t.ok(count >= 9, "there are examples")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("every public name is on a page", names)
-    runner.run("the examples do what they say", run_examples)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,16 @@
-#!/usr/bin/env python3
 """tools/quickstart --secure plays its tour, failover included, and the README's session works as shown."""
 
 import os
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", name) for name in ("lib/python", "docs")]
-
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import pages
+import pandotest
+import pki
+from command import PATIENCE, TOOL, environment, expect, pando
+from terminal import Terminal
 
 # It needs six ports at fixed distances, so it gets a loopback address of its own, and ports that no test binds.
 HOST = "127.%d.%d.%d" % (128 + (os.getpid() >> 16), os.getpid() >> 8 & 255, os.getpid() & 255)
@@ -27,7 +22,8 @@ def quickstart(data):
             "--build", os.path.dirname(os.path.dirname(TOOL))]
 
 
-def tour(t):
+def test_tour(t):
+    """The secure tour."""
     with tempfile.TemporaryDirectory(prefix="pando quickstart ") as data:
         folder = os.path.join(data, "pki")
         # As an earlier run on another address leaves them.
@@ -52,7 +48,8 @@ def tour(t):
             t.eq("etcd's API" in log and "%s:%d" % (HOST, PORT + 198 + n - 1) in log, has_etcd, "etcd's port:\n" + log)
 
 
-def readme(t):
+def test_readme(t):
+    """The README's session."""
     _, *steps, last = pages.block("README.md", "$ tools/quickstart").split("127.0.0.1:2181> ")
     t.ok(steps, "the session has commands")
     with tempfile.TemporaryDirectory(prefix="pando-readme-") as data:
@@ -70,14 +67,3 @@ def readme(t):
             raise
         finally:
             t.eq(terminal.wait(), 0, "the exit status")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("the secure tour", tour)
-    runner.run("the README's session", readme)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

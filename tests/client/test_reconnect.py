@@ -1,26 +1,25 @@
-#!/usr/bin/env python3
-"""test_reconnect.py HOLDER: what real members do with a handshake that is lost, late or abandoned.
+"""What real members do with a handshake that is lost, late or abandoned.
 tests/unit/client/test_client_liveness.c models the same behaviour; test_names.py has the unresolvable servers."""
 
 import errno
-import os
 import pathlib
 import re
 import socket
 import struct
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import wires  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import Runner, wait_until  # noqa: E402
-from programs import Program  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import built
+import ensemble
+import pandotest
+import wires
+import zkwire
+from ensemble import Ensemble
+from pandotest import Checks, wait_until
+from programs import Program
+from proxy import Proxy
+
+HOLDER = built.target("tests/client/client_holder")
 
 LONG_MS = 600000
 PANDO_PROTOCOL = 0x70616e01
@@ -40,7 +39,28 @@ class Mute(Proxy):
             self.shut()
 
 
-def unequal_limits(t: Runner, members: Ensemble, holder: str) -> None:
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    ensemble.enter()
+
+
+@pytest.fixture(scope="module")
+def members(t):
+    with Ensemble(t.server_class, start=False) as members:
+        members[3].own = {"minSessionTimeout": 1000, "maxSessionTimeout": 1000}
+        for member in members:
+            member.start()
+        members.wait_whole()
+        yield members
+
+
+@pytest.fixture
+def holder():
+    return HOLDER
+
+
+def test_unequal_limits(t: Checks, members: Ensemble, holder: str) -> None:
+    """A lost answer from a member with a lower limit costs no lock."""
     with Mute(members[1].address) as proxy, Program(holder, proxy.hosts, str(LONG_MS)) as first, \
             members[1].client(timeout=LONG_MS) as observer:
         first.line("TAKEN")
@@ -76,13 +96,15 @@ def await_move(server: pandotest.Server, client: zkwire.Client) -> None:
     wait_until(lambda: "sid=%#x" % client.session.id not in server.word("cons"), "the other connection's end")
 
 
-def ready(t: Runner, members: Ensemble) -> None:
+def test_ready(t: Checks, members: Ensemble) -> None:
+    """A ready member sends a receipt, and moves the session."""
     with members[1].client(timeout=LONG_MS) as client:
         t.eq(answers(send_handshake(members[2].address, client)), [PROPOSED, ACCEPTED], "the answers")
         await_move(members[1], client)
 
 
-def refuses(t: Runner, members: Ensemble) -> None:
+def test_refuses(t: Checks, members: Ensemble) -> None:
+    """A member that has ended closes and refuses connections."""
     with members[1].client(timeout=LONG_MS) as client, socket.socket() as sock:
         members[1].kill9()
         t.eq(client.sock.recv(1), b"", "the end of its client's connection")
@@ -90,7 +112,8 @@ def refuses(t: Runner, members: Ensemble) -> None:
     members.mend()
 
 
-def dead(t: Runner, members: Ensemble) -> None:
+def test_dead(t: Checks, members: Ensemble) -> None:
+    """An attempt at a dead host waits until that is back."""
     if ensemble.uncuttable:
         t.skip(ensemble.uncuttable)
         return
@@ -107,7 +130,8 @@ def dead(t: Runner, members: Ensemble) -> None:
         wait_until(lambda: state_and_retries()[0] == ESTABLISHED, "the same attempt to succeed")
 
 
-def not_serving(t: Runner, members: Ensemble) -> None:
+def test_not_serving(t: Checks, members: Ensemble) -> None:
+    """A member that does not serve declines without a receipt."""
     with members[1].client(timeout=LONG_MS) as client:
         members[2].kill9()
         marker = pathlib.Path(members[2].data, "state.differs")
@@ -120,7 +144,8 @@ def not_serving(t: Runner, members: Ensemble) -> None:
     members.mend()
 
 
-def frozen(t: Runner, members: Ensemble) -> None:
+def test_frozen(t: Checks, members: Ensemble) -> None:
+    """A frozen member accepts a handshake, and moves the session when it wakes."""
     leader = members.wait_whole()
     follower = members.others(leader)[0]
     with leader.client(timeout=LONG_MS) as client:
@@ -131,7 +156,8 @@ def frozen(t: Runner, members: Ensemble) -> None:
         await_move(leader, client)
 
 
-def no_quorum(t: Runner, members: Ensemble) -> None:
+def test_no_quorum(t: Checks, members: Ensemble) -> None:
+    """A member without a quorum holds a handshake before it refuses."""
     with members[1].client(timeout=LONG_MS) as client:
         for other in members.others(members[1]):
             other.kill9()
@@ -140,27 +166,3 @@ def no_quorum(t: Runner, members: Ensemble) -> None:
             line = members[1].output.wait_line(lambda line: "milliseconds waited" in line, zkwire.PATIENCE)
             t.ok(re.search(r"waited\D*\d{4}", line), "it reports a second or more: " + line)
             t.eq(answers(sock), [NO_LEADER], "the answers")
-
-
-def main() -> None:
-    ensemble.enter()
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("holder"))
-    runner = Runner(options, server_class)
-    with Ensemble(server_class, start=False) as members:
-        members[3].own = {"minSessionTimeout": 1000, "maxSessionTimeout": 1000}
-        for member in members:
-            member.start()
-        members.wait_whole()
-        runner.run("a lost answer from a member with a lower limit costs no lock", unequal_limits, members,
-                   options.holder)
-        runner.run("a ready member sends a receipt, and moves the session", ready, members)
-        runner.run("a member that has ended closes and refuses connections", refuses, members)
-        runner.run("an attempt at a dead host waits until that is back", dead, members)
-        runner.run("a member that does not serve declines without a receipt", not_serving, members)
-        runner.run("a frozen member accepts a handshake, and moves the session when it wakes", frozen, members)
-        runner.run("a member without a quorum holds a handshake before it refuses", no_quorum, members)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

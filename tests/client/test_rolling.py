@@ -1,22 +1,30 @@
-#!/usr/bin/env python3
-"""test_rolling.py [--kazoo]: the servers of an ensemble are restarted one by one in good order, or its leaders killed,
+"""The servers of an ensemble are restarted one by one in good order, or its leaders killed,
 while a program writes. Callers of libpando see no failed request, and each write happens once. The longest time
-between two successes is printed; with --kazoo, how kazoo fares as well.
+between two successes is printed; with --set kazoo=True, how kazoo fares as well.
 
-With --upgrade, the members begin as the last release."""
+In the variant upgrade, the members begin as the last release."""
 
 import os
 import subprocess
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import releases  # noqa: E402
+import built
+import ensemble
+import releases
+from variants import Variant
+
+OPTIONS = {
+    "kazoo": False,  # tell how kazoo fares, too
+    "upgrade": False,  # from the last release
+}
+VARIANTS = [
+    Variant("plain"),
+    Variant("upgrade", upgrade=True),
+]
+PROGRAM = built.target("tests/client/client_steady")
 
 
 class Kazoo(threading.Thread):
@@ -88,13 +96,19 @@ def upgrade(t, e):
             each_writes_for_all(t, e)
 
 
-def trial(t, restart):
+@pytest.mark.parametrize("restart", [
+    pytest.param(upgrade, marks=pytest.mark.when(upgrade=True)),
+    pytest.param(in_order, id="rolling restart: callers of libpando see no failed request, and each write happens once",
+                 marks=pytest.mark.when(upgrade=False)),
+    pytest.param(by_force, id="kill -9 of the leader: the same", marks=pytest.mark.when(upgrade=False)),
+])
+def test_callers_see_no_failure(t, restart):
     with ensemble.Ensemble(t.server_class, start=False) as e:
         if restart is upgrade:
             e.use_release(releases.pandod(t))
         e.mend()
         kazoo = Kazoo(e.hosts) if t.options.kazoo else None
-        with subprocess.Popen([t.options.program, e.hosts, "/steady"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+        with subprocess.Popen([PROGRAM, e.hosts, "/steady"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE) as steady:
             t.eq(steady.stdout.readline(), b"goes\n", "it writes")
             if kazoo:
@@ -109,24 +123,3 @@ def trial(t, restart):
             t.ok(good <= version <= good + bad, "%d writes, %d in doubt, version %d" % (good, bad, version))
         else:
             t.eq((bad, version), (0, good), "failed writes, version: %s" % said.decode())
-
-
-def more(parser):
-    parser.add_argument("--program", default=os.environ.get("PANDO_CLIENT_STEADY"), help="the built client_steady")
-    parser.add_argument("--kazoo", action="store_true", help="tell how kazoo fares, too")
-    parser.add_argument("--upgrade", action="store_true", help="from the last release")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    if runner.options.upgrade:
-        runner.run("rolling upgrade from " + releases.LAST, trial, upgrade)
-    else:
-        runner.run("rolling restart: callers of libpando see no failed request, and each write happens once",
-                   trial, in_order)
-        runner.run("kill -9 of the leader: the same", trial, by_force)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""test_tls.py [--zookeeper] PROGRAM: TLS in libpando (PROGRAM is tls.c) and in the pando command."""
+"""TLS in libpando (tls.c) and in the pando command."""
 
 import contextlib
 import os
@@ -7,16 +6,22 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
+import built
+import pandotest
+import pki
+from command import PATIENCE, TOOL, environment, expect, pando
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain"),
+    Variant("zookeeper", pytest.mark.slow, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
+PROGRAM = built.target("tests/client/client_tls")
 
 
 class SecureServer:
@@ -72,7 +77,20 @@ class Mock:
                 pass
 
 
-def library(t, site, program):
+@pytest.fixture(scope="module")
+def site(t):
+    with contextlib.ExitStack() as stack:
+        site = SecureServer(t, stack)
+        yield site
+
+
+@pytest.fixture
+def program():
+    return PROGRAM
+
+
+def test_library(t, site, program):
+    """libpando in each way of running."""
     stranger = pki.write(os.path.join(site.folder, "renewed.pem"), pki.read(site.stranger.pem()))
     pki.write(stranger + ".next", pki.read(site.alice.pem()))
     rounds = "1" if t.real else "8"  # eight overflow the socket's buffer; a cold JVM encrypts too slowly for that
@@ -82,7 +100,8 @@ def library(t, site, program):
     expect(t, (done.returncode, done.stdout.decode()), 0, ", 0 failed")
 
 
-def commands(t, site):
+def test_commands(t, site):
+    """Every kind of connection that the command opens."""
     expect(t, pando(*site.options, "create", "/secret", "swordfish"), 0)
     expect(t, pando("-s", site.server.hosts, "get", "/secret"), 0, "swordfish")
     expect(t, pando(*site.options, "whoami"), 0, "x509", "CN=alice")
@@ -97,7 +116,32 @@ def commands(t, site):
         expect(t, pando(*site.options, "-o", "json", "bench", *load, "--connections", "2"), 0, '"errors": 0')
 
 
-def plain_source(t, site):
+def test_refused_clients(t, site):
+    """A refused client is told why."""
+    for words, status in ((("ls", "/"), 7), (("lock", "/lock", "--", "true"), 7), (("status",), 8),
+                          (("bench", "get", "--connections", "1"), 7)):
+        expect(t, pando(*site.trusting, *words), status, "requires a client certificate")
+    expect(t, pando(*site.trusting, "--cert", site.stranger.pem(), "ls", "/"), 7, "client certificate")
+    expired = site.ca.client("late", dates=pki.EXPIRED)
+    expect(t, pando(*site.trusting, "--cert", expired.pem(), "ls", "/"), 7, "client certificate")
+
+
+def test_wrong_ports(t, site):
+    """TLS on a plain port, and the reverse.
+
+    Such a server may be starting, so the command keeps trying; a slow machine needs longer for one attempt."""
+    for words, text in (((*site.options, "-s", site.server.hosts), "is this a plain port?"),
+                        (("-s", site.hosts), "says why a server is not serving; a secure port needs --tls")):
+        for timeout in ("300ms", "3s", "30s"):
+            result = pando(*words, "--timeout", timeout, "ls", "/")
+            if text in result[1]:
+                break
+        expect(t, result, 8, text)
+
+
+@pytest.mark.when(zookeeper=False)
+def test_plain_source(t, site):
+    """Import from a plain source."""
     expect(t, pando(*site.options, "create", "-p", "/old/a", "moved"), 0)
     expect(t, pando(*site.options, "create", "/new"), 0)
     expect(t, pando(*site.options, "-s", site.hosts + "/new", "import", "--plain-source", site.server.hosts + "/old"),
@@ -105,7 +149,9 @@ def plain_source(t, site):
     expect(t, pando(*site.options, "get", "/new/a"), 0, "moved")
 
 
-def secure_source(t, site):
+@pytest.mark.when(zookeeper=False)
+def test_secure_source(t, site):
+    """Import with the source's own certificate."""
     member = (*site.trusting, "--cert", site.member.pem())
     for path, owner, options in ("/alice", "alice", site.options), ("/copy", "zk", member):
         expect(t, pando(*options, "create", path, "", "x509:CN=%s:cdrwa" % owner), 0)
@@ -118,7 +164,9 @@ def secure_source(t, site):
     expect(t, pando(*copy, "--source-cert", site.alice.cert, "--source-key", site.alice.key), 0, "1 nodes verified")
 
 
-def variables(t, site):
+@pytest.mark.when(zookeeper=False)
+def test_variables(t, site):
+    """The environment."""
     env = {"PANDO_SERVERS": site.hosts, "PANDO_CA": site.ca.cert, "PANDO_CERT": site.alice.pem()}
     expect(t, pando("whoami", **env), 0, "CN=alice")
     expect(t, pando("whoami", "--cert", site.member.pem(), **env, PANDO_TLS="0"), 0, "CN=zk")
@@ -129,7 +177,9 @@ def variables(t, site):
     expect(t, pando("--tls", "ls", "/", **env, SSL_CERT_FILE=site.ca.cert), 0, "zookeeper")
 
 
-def formats(t, site):
+@pytest.mark.when(zookeeper=False)
+def test_formats(t, site):
+    """Formats of files."""
     def file(name, data):
         return pki.write(os.path.join(site.folder, name), data)
 
@@ -160,7 +210,9 @@ def formats(t, site):
         expect(t, whoami(*options), 2, text)
 
 
-def names(t, site):
+@pytest.mark.when(zookeeper=False)
+def test_names(t, site):
+    """Host names."""
     by_name = (*site.options, "-s", "localhost:%d" % site.port)
     expect(t, pando(*by_name, "ls", "/"), 7, "not valid for localhost, only for 127.0.0.1, zk.example.net")
     expect(t, pando(*by_name, "--tls-name", "zk.example.net.", "ls", "/"), 0, "zookeeper")
@@ -168,27 +220,9 @@ def names(t, site):
     expect(t, pando(*by_name, "--tls-any-name", "--ca", site.other_ca.cert, "ls", "/"), 7, "unknown CA")
 
 
-def refused_clients(t, site):
-    for words, status in ((("ls", "/"), 7), (("lock", "/lock", "--", "true"), 7), (("status",), 8),
-                          (("bench", "get", "--connections", "1"), 7)):
-        expect(t, pando(*site.trusting, *words), status, "requires a client certificate")
-    expect(t, pando(*site.trusting, "--cert", site.stranger.pem(), "ls", "/"), 7, "client certificate")
-    expired = site.ca.client("late", dates=pki.EXPIRED)
-    expect(t, pando(*site.trusting, "--cert", expired.pem(), "ls", "/"), 7, "client certificate")
-
-
-def wrong_ports(t, site):
-    """Such a server may be starting, so the command keeps trying; a slow machine needs longer for one attempt."""
-    for words, text in (((*site.options, "-s", site.server.hosts), "is this a plain port?"),
-                        (("-s", site.hosts), "says why a server is not serving; a secure port needs --tls")):
-        for timeout in ("300ms", "3s", "30s"):
-            result = pando(*words, "--timeout", timeout, "ls", "/")
-            if text in result[1]:
-                break
-        expect(t, result, 8, text)
-
-
-def refused_servers(t, site):
+@pytest.mark.when(zookeeper=False)
+def test_refused_servers(t, site):
+    """A server with a bad certificate is told nothing."""
     for identity, text in ((site.other_ca.member("foreign"), "unknown CA"),
                            (site.ca.member("expired", dates=pki.EXPIRED), "has expired"),
                            (site.ca.member("early", dates=pki.NOT_YET_VALID), "not valid yet"),
@@ -202,12 +236,16 @@ def refused_servers(t, site):
             t.eq(mock.received, [], "what a server with a bad certificate is told")
 
 
-def one_bad_server(t, site):
+@pytest.mark.when(zookeeper=False)
+def test_one_bad_server(t, site):
+    """One bad server among good ones."""
     with contextlib.closing(Mock(site.other_ca.member("rogue"))) as mock:
         expect(t, pando(*site.options, "-s", ",".join([mock.hosts] * 5 + [site.hosts]), "ls", "/"), 0, "zookeeper")
 
 
-def read_only_probe(t, site):
+@pytest.mark.when(zookeeper=False)
+def test_read_only_probe(t, site):
+    """The search for a writable server."""
     with contextlib.closing(Mock(site.member)) as mock:
         words = [TOOL, *site.options, "-s", mock.hosts + "," + mock.hosts, "--tls-name", "zk.example.net",
                  "--read-only", "get", "/"]
@@ -217,28 +255,3 @@ def read_only_probe(t, site):
             finally:
                 process.kill()
         t.eq(set(mock.names), {"zk.example.net"}, "server name indication")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
-    runner = pandotest.Runner(options, server_class)
-    with contextlib.ExitStack() as stack:
-        site = SecureServer(runner, stack)
-        runner.run("libpando in each way of running", library, site, options.program)
-        runner.run("every kind of connection that the command opens", commands, site)
-        runner.run("a refused client is told why", refused_clients, site)
-        runner.run("TLS on a plain port, and the reverse", wrong_ports, site)
-        if not runner.real:
-            runner.run("import from a plain source", plain_source, site)
-            runner.run("import with the source's own certificate", secure_source, site)
-            runner.run("the environment", variables, site)
-            runner.run("formats of files", formats, site)
-            runner.run("host names", names, site)
-            runner.run("a server with a bad certificate is told nothing", refused_servers, site)
-            runner.run("one bad server among good ones", one_bad_server, site)
-            runner.run("the search for a writable server", read_only_probe, site)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The image's entry point, and pandod --env."""
 
 import os
@@ -6,17 +5,15 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import image  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect  # noqa: E402
+import image
+import jvm
+import pandotest
+import zkwire
+from command import expect
 
 DIGEST = "super:lK75jTNcA+U9vtVEw5vB51mj/w4="  # of super:secret
 SERVERS = "server.1=zoo1:2888:3888;2181 server.2=0.0.0.0:2888:3888;2181\n server.3=zoo3:2888:3888;2181\n"
@@ -113,7 +110,18 @@ def settings(address):
     return dict(line.partition("=")[::2] for line in zkwire.four_letters(address, "conf").splitlines())
 
 
-def checks(t, folder):
+@pytest.fixture
+def work():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as work:
+        yield work
+
+
+@pytest.fixture
+def folder(work):
+    return pathlib.Path(work)
+
+
+def test_checks(t, folder):
     base = volumes(folder)
     for variables, status, *texts in CHECKS:
         expect(t, image.run(base | variables, "--check"), status, *texts)
@@ -128,7 +136,7 @@ def checks(t, folder):
     expect(t, image.run(base | {"ZOO_SERVERS": SERVERS, "ZOO_MY_ID": "1"}, "--check"), 1, "myid says 3")
 
 
-def serving(t, folder):
+def test_serving(t, folder):
     address, loopback = on_loopback()
     (folder / "digest").write_text(DIGEST + "\n")
     variables = OFFICIAL | volumes(folder) | loopback | {
@@ -150,7 +158,7 @@ def serving(t, folder):
     expect(t, image.run(variables), 1, "datalog")
 
 
-def mounted_file(t, folder):
+def test_mounted_file(t, folder):
     address, loopback = on_loopback()
     variables = volumes(folder) | loopback | {"ZOO_TICK_TIME": "1500", "PANDO_CFG_MAX_CLIENT_CNXNS": "9"}
     (folder / "conf" / "zoo.cfg").write_text(f"dataDir={folder}/own\ntickTime=1000\nmaxClientCnxns=8\n")
@@ -175,7 +183,7 @@ def prepare(folder, variables, files):
     return base | {name: value.format(folder=folder) for name, value in variables.items()}
 
 
-def closed_in_every_way(t, folder):
+def test_closed_in_every_way(t, folder):
     for number, way in enumerate(WAYS_TO_CLOSE):
         address, loopback = on_loopback()
         with image.Container(prepare(folder / str(number), *way) | loopback) as container:
@@ -186,7 +194,9 @@ def closed_in_every_way(t, folder):
         expect(t, image.run(prepare(folder / f"unclear{number}", variables, files), "--check"), 1, text)
 
 
-def as_java_reads_them(t, folder):
+@pytest.mark.interop
+@pytest.mark.jars
+def test_as_java_reads_them(t, folder):
     """Which variable wins, and what quotes mean, with Java's answer as the expected one."""
     if jvm.missing():
         t.skip("needs " + jvm.missing())
@@ -202,7 +212,7 @@ def as_java_reads_them(t, folder):
             t.eq(settings(address)["ensembleAuthName"], re.search(r"ensembleAuthName = (.*)", java.stderr)[1], options)
 
 
-def outside_the_image(t, folder):
+def test_outside_the_image(t, folder):
     """pandod in place of zkServer.sh, with ZooKeeper's configuration directory and variables."""
     def check(variables, *options):
         return image.run(variables, pandotest.Pandod.path, "-c", str(folder / "zoo.cfg"), "--check", *options)
@@ -224,7 +234,7 @@ def outside_the_image(t, folder):
     expect(t, check({}), 1, "java.env: cannot read", "move it away")
 
 
-def zookeepers_volumes(t, folder):
+def test_zookeepers_volumes(t, folder):
     address, loopback = on_loopback()
     variables = volumes(folder) | loopback
     image.zookeeper_volume(folder / "archive").rename(folder / "data")
@@ -241,7 +251,7 @@ def zookeepers_volumes(t, folder):
         container.stop()
 
 
-def containerfile(t, _):
+def test_containerfile(t):
     for copy in image.instructions("COPY"):
         if not copy.startswith("--from"):
             t.eq([s for s in copy.split()[:-1] if not os.path.exists(os.path.join(pandotest.ROOT, s))], [], "missing")
@@ -251,16 +261,3 @@ def containerfile(t, _):
     t.ok(re.fullmatch(r"[1-9]\d*:[1-9]\d*", image.instructions("USER")[-1]), "a numeric user other than root")
     t.ok("tools/deploy/container/entrypoint.sh /docker-entrypoint.sh" in image.instructions("COPY") and
          "netcat-openbsd" in " ".join(image.instructions("RUN")), "what charts for ZooKeeper's image call")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (checks, serving, mounted_file, closed_in_every_way, as_java_reads_them, outside_the_image,
-                 zookeepers_volumes, containerfile):
-        with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-            t.run(case.__name__, case, pathlib.Path(folder))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,30 +1,26 @@
-#!/usr/bin/env python3
 """The procedures of docs/operate/containers.md, with this test in the role of the StatefulSet's controller.
 
 Variables, names, ports, probes and the start order come from the manifests. Each pod is a process in a private network
 namespace, a hosts file is the DNS, and a folder is the volume.
 """
 
+import contextlib
 import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
+import yaml
 
-import image  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import wires  # noqa: E402
-from command import expect, pando  # noqa: E402
+import image
+import pandotest
+import web
+import wires
+from command import expect, pando
 
-try:
-    import yaml
-except ImportError:
-    pandotest.skip("python3-yaml")
+pytestmark = pytest.mark.no_asan
 
 OBJECTS = {(o["kind"], o["metadata"]["name"]): o for path in image.FOLDER.glob("*.yaml")
            for o in yaml.safe_load_all(path.read_text())}
@@ -118,7 +114,37 @@ class Cluster:
         wait_until(lambda: self.ask(0, "members")[1].count(":participant") == count, f"{count} voters")
 
 
-def bootstrap(t, cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
+        folder = pathlib.Path(directory)
+        try:
+            wires.enter()
+            for name, text in (("hosts", "127.0.0.1 localhost\n"), ("nsswitch.conf", "hosts: files\n")):
+                (folder / name).write_text(text)
+                subprocess.run(["mount", "--bind", folder / name, f"/etc/{name}"], check=True)
+            cluster = Cluster(folder)
+        except (wires.NotPermitted, subprocess.CalledProcessError) as why:
+            pandotest.lacks_privilege(str(why))
+        with contextlib.closing(cluster):
+            yield cluster
+
+
+def test_manifests(t):
+    labels = SET["template"]["metadata"]["labels"]
+    budget = OBJECTS["PodDisruptionBudget", NAME]["spec"]
+    t.eq([SET["selector"]["matchLabels"], budget["selector"]["matchLabels"]], [labels] * 2, "selectors")
+    t.ok(budget["maxUnavailable"] < SET["replicas"] / 2, "a disruption leaves a majority")
+    for service in (PEERS, OBJECTS["Service", NAME]["spec"]):
+        t.eq(service["selector"], labels, "a service's selector")
+        t.ok(all(PORTS[port["targetPort"]] == port["port"] for port in service["ports"]), "a service's ports")
+    t.eq(sorted(PORTS.values()), [int(port) for port in image.instructions("EXPOSE")[0].split()], "the image's ports")
+    context = SET["template"]["spec"]["securityContext"]
+    t.eq([f"{context['runAsUser']}:{context['runAsGroup']}"], image.instructions("USER"), "the image's user")
+    t.eq((JOB["securityContext"], JOB["containers"][0]["image"]), (context, CONTAINER["image"]), "the import's pod")
+
+
+def test_bootstrap(t, cluster):
     cluster.scale(SET["replicas"])
     for index, pod in cluster.pods.items():
         pod.logs("db.autocreate is false")
@@ -130,7 +156,7 @@ def bootstrap(t, cluster):
     t.eq(list(cluster.folder.glob("*/initialize")), [], "the markers are used up")
 
 
-def lost_volume(t, cluster):
+def test_lost_volume(t, cluster):
     cluster.pods[0].stop()
     shutil.rmtree(cluster.volume(0))
     cluster.start(0)
@@ -138,7 +164,7 @@ def lost_volume(t, cluster):
     expect(t, cluster.ask(0, "--linearizable", "get", "/kept"), 0, "yes")
 
 
-def scaling(t, cluster):
+def test_scaling(t, cluster):
     cluster.list_servers(5)
     cluster.replace(2, 1, 0)
     cluster.scale(5)
@@ -152,7 +178,7 @@ def scaling(t, cluster):
     expect(t, cluster.ask(0, "set", "/kept", "alone"), 0)
 
 
-def importing(t, cluster):
+def test_importing(t, cluster):
     cluster.config.clear()
     cluster.scale(0)
     for volume in cluster.folder.glob("data-*"):
@@ -168,41 +194,3 @@ def importing(t, cluster):
     cluster.wait_ready()
     status, names = cluster.ask(2, "--linearizable", "ls", "/")
     t.ok(status == 0 and len(names.split()) > 1 and "kept" not in names, f"the imported tree: {names}")
-
-
-def manifests(t, _):
-    labels = SET["template"]["metadata"]["labels"]
-    budget = OBJECTS["PodDisruptionBudget", NAME]["spec"]
-    t.eq([SET["selector"]["matchLabels"], budget["selector"]["matchLabels"]], [labels] * 2, "selectors")
-    t.ok(budget["maxUnavailable"] < SET["replicas"] / 2, "a disruption leaves a majority")
-    for service in (PEERS, OBJECTS["Service", NAME]["spec"]):
-        t.eq(service["selector"], labels, "a service's selector")
-        t.ok(all(PORTS[port["targetPort"]] == port["port"] for port in service["ports"]), "a service's ports")
-    t.eq(sorted(PORTS.values()), [int(port) for port in image.instructions("EXPOSE")[0].split()], "the image's ports")
-    context = SET["template"]["spec"]["securityContext"]
-    t.eq([f"{context['runAsUser']}:{context['runAsGroup']}"], image.instructions("USER"), "the image's user")
-    t.eq((JOB["securityContext"], JOB["containers"][0]["image"]), (context, CONTAINER["image"]), "the import's pod")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
-        folder = pathlib.Path(directory)
-        try:
-            wires.enter()
-            for name, text in (("hosts", "127.0.0.1 localhost\n"), ("nsswitch.conf", "hosts: files\n")):
-                (folder / name).write_text(text)
-                subprocess.run(["mount", "--bind", folder / name, f"/etc/{name}"], check=True)
-            cluster = Cluster(folder)
-        except (wires.NotPermitted, subprocess.CalledProcessError) as why:
-            pandotest.lacks_privilege(str(why))
-        try:
-            for case in (manifests, bootstrap, lost_volume, scaling, importing):
-                t.run(case.__name__, case, cluster)
-        finally:
-            cluster.close()
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

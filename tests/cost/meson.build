@@ -15,13 +15,13 @@ test('amplification',
     c_args: '-DPANDO_WIRE_DEF="@0@"'.format(meson.project_source_root() / 'schema/wire.def'),
     link_whole: counted_lib, link_args: wrapped, include_directories: root_inc,
     dependencies: [unit_dep, test_lib_dep, node_dep, server_dep, audit_dep], build_by_default: false),
-  protocol: 'tap', suite: ['big', 'slow'], timeout: 600)
+  protocol: 'tap', suite: ['no_asan', 'slow'], timeout: 600)
 
 test('cost-key-reads',
   executable('test_key_reads', 'test_key_reads.c', 'meter.c',
     link_whole: counted_lib, link_args: wrapped, include_directories: root_inc,
     dependencies: [unit_dep, test_lib_dep, node_dep, server_dep], build_by_default: false),
-  protocol: 'tap', suite: 'big', timeout: 600)
+  protocol: 'tap', suite: 'no_asan', timeout: 600)
 
 test('cost-key-writes',
   executable('test_key_writes', 'test_key_writes.c', include_directories: root_inc,
@@ -34,14 +34,6 @@ test('cost-limits', test_limits, protocol: 'tap', timeout: 300)
 test('cost-limits-gigabyte', test_limits, env: {'CK_RUN_CASE': 'gigabyte'}, protocol: 'tap', suite: 'long',
   timeout: 300)
 
-test('costly-requests', debian_python, args: files('test_requests.py'), env: tool_env,
-  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'big'], timeout: 300)
-
-lockstep = shared_module('lockstep', 'lockstep.c', name_prefix: '', override_options: ['b_sanitize=none'],
+shared_module('lockstep', 'lockstep.c', name_prefix: '', override_options: ['b_sanitize=none'],
   include_directories: root_inc, dependencies: meson.get_compiler('c').find_library('dl', required: false),
   build_by_default: false)
-# In a build for coverage it hangs, and gcov's own system calls would count.
-if not get_option('b_coverage')
-  test('operation-costs', debian_python, args: [files('test_operations.py'), '--module', lockstep.full_path()],
-    env: tool_env, depends: [pandod_exe, lockstep], suite: ['fast', 'proc', 'big'], timeout: 600)
-endif

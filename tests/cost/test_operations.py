@@ -1,31 +1,33 @@
-#!/usr/bin/env python3
-"""test_operations.py --module LOCKSTEP.so [--rewrite]: what the common operations cost, compared with operations.txt.
+"""What the common operations cost, compared with operations.txt.
 
 Real servers run in lockstep (lockstep.py), so the counts are the same on any machine. They cover what a request causes
 at once, in all members together; work that a timer starts later, such as the state file's, is not in them. A change
-that alters a count has to rewrite the file, and to say why. To see the costs of a release, name it with --pandod.
+that alters a count has to rewrite the file, and to say why. To see the costs of a release, name it in PANDO_PANDOD.
 """
 
-import argparse
 import contextlib
 import difflib
 import os
 import re
 import statistics
 import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-import port_operations  # noqa: E402
-from lockstep import TRACER, Counts, Scheduler  # noqa: E402
-from lockstep_servers import SETTINGS, Session, history_bytes, one_server, three_servers  # noqa: E402
-from pandotest import Pandod  # noqa: E402
+import built
+import pandotest
+import port_operations
+from lockstep import TRACER, Counts, Scheduler
+from lockstep_servers import SETTINGS, Session, history_bytes, one_server, three_servers
+from pandotest import Pandod
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+OPTIONS = {"rewrite": False}  # accept the new costs
+pytestmark = [pytest.mark.no_asan, pytest.mark.needs("no coverage", "no sanitizer")]
+LOCKSTEP = built.target("tests/cost/lockstep.so")
 
 GOLDEN = os.path.join(HERE, "operations.txt")
 COLUMNS = {"calls": "system calls", "syncs": "syncs", "messages": "messages", "message_bytes": "their bytes",
@@ -167,8 +169,8 @@ def measure_history(module: str) -> Iterator[str]:
             yield f"  a {name:28}{round((after - before) / PIPELINED):18}\n"
 
 
-def test_costs(t: pandotest.Runner) -> None:
-    found = [*measure(t.options.module, has_etcd()), *measure_history(t.options.module)]
+def test_costs(t: pandotest.Checks) -> None:
+    found = [*measure(LOCKSTEP, has_etcd()), *measure_history(LOCKSTEP)]
     if t.options.rewrite:
         with open(GOLDEN, "w", encoding="utf-8") as out:
             out.writelines(found)
@@ -177,13 +179,14 @@ def test_costs(t: pandotest.Runner) -> None:
     if not has_etcd():
         expected = [text for text in expected if not text.lstrip().startswith(tuple(port_operations.OPERATIONS))]
     difference = "# ".join(difflib.unified_diff(expected, found, "operations.txt", "this build", n=7))
-    t.ok(not difference, "costs have changed; if that is intended, run this test with --rewrite\n# " + difference)
+    t.ok(not difference, "costs have changed; if that is intended, run it with --set rewrite=True\n# " + difference)
 
 
-def test_copies(t: pandotest.Runner) -> None:
+@pytest.mark.needs("etcd")
+def test_copies(t: pandotest.Checks) -> None:
     """ZooKeeper's port copies a value once before the log. From there on, all ports' writes are alike."""
     value = TRACER * 8000
-    with Scheduler(t.options.module) as scheduler, one_server(scheduler, {**SETTINGS}, ports=True) as (server,), \
+    with Scheduler(LOCKSTEP) as scheduler, one_server(scheduler, {**SETTINGS}, ports=True) as (server,), \
             contextlib.ExitStack() as stack:
         def copies(write: Callable[[], Counts]) -> int:
             return round(statistics.median_low(write()["copied_bytes"] for _ in range(SAMPLES)) / len(value))
@@ -203,34 +206,12 @@ def symbols(path: str, which: str) -> set[str]:
     return {text.split()[-1].partition("@")[0] for text in listing.splitlines()}
 
 
-def test_no_call_is_missed(t: pandotest.Runner) -> None:
+def test_no_call_is_missed(t: pandotest.Checks) -> None:
     macros = subprocess.run(["cc", "-E", "-dM", "-include", "sys/syscall.h", "-x", "c", os.devnull],
                             capture_output=True, text=True, check=True).stdout
     # These two have the name of a system call, but make none or another.
     kernel = set(re.findall(r"#define SYS_(\w+)", macros)) - {"time", "signal"}
-    missed = symbols(Pandod.path, "--undefined-only") - symbols(t.options.module, "--defined-only")
+    missed = symbols(Pandod.path, "--undefined-only") - symbols(LOCKSTEP, "--defined-only")
     t.ok("sendmsg" in kernel, "the names of the system calls are known")
     t.eq(sorted(name for name in missed if {name, name.removesuffix("64")} & kernel), [],
          "system calls that lockstep_calls.def lacks")
-
-
-def main() -> None:
-    def more(parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--module", default=os.path.join(pandotest.ROOT, "build", "tests", "cost", "lockstep.so"),
-                            help="lockstep.c, built (default: in build/)")
-        parser.add_argument("--rewrite", action="store_true", help="accept the new costs")
-
-    options, server_class = pandotest.arguments(__doc__, more)
-    if pandotest.sanitized(Pandod.path):
-        print("SKIPPED: a sanitizer replaces the functions that are counted")
-        sys.exit(pandotest.SKIP)
-    t = pandotest.Runner(options, server_class)
-    t.run("the common operations cost what operations.txt says", test_costs)
-    if has_etcd():
-        t.run("a value is copied three times before the log", test_copies)
-    t.run("every system call that pandod imports is counted", test_no_call_is_missed)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,14 @@
-#!/usr/bin/env python3
 """Costly requests to real servers: each is served or refused, the log names the limit, and the others go on."""
 
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkwire import ALL, BADARGUMENTS, INVALIDACL, OK  # noqa: E402
+import pandotest
+from ensemble import Ensemble
+from pandotest import wait_until
+from zkwire import ALL, BADARGUMENTS, INVALIDACL, OK
+
+pytestmark = pytest.mark.no_asan
 
 SYSTEMERROR = -1
 SESSION_MS = 120000
@@ -26,9 +24,10 @@ def auth_creates(count, entries):
             for i in range(count)]
 
 
-def auth_expansion(t, settings):
+def test_auth_expansion(t):
+    """Auth entries that multiply are refused before the log."""
     cap = () if pandotest.sanitized(t.server_class.path) else ["prlimit", "--data=300000000"]
-    with Ensemble(t.server_class, settings={**BUDGET, **settings}, before=cap) as e:
+    with Ensemble(t.server_class, settings=BUDGET, before=cap) as e:
         leader = e.wait_whole()
         follower = next(server for server in e if server is not leader)
         with follower.client(timeout=SESSION_MS) as c:
@@ -44,8 +43,10 @@ def auth_expansion(t, settings):
         e.wait_whole()
 
 
-def alternating_checks(t):
-    """test_amplification.c counts their work."""
+def test_alternating_checks(t):
+    """Checks that alternate between two large ACLs.
+
+    test_amplification.c counts their work."""
     with t.server(BUDGET) as server, server.client(timeout=SESSION_MS) as c:
         c.must("auth", "digest", b"me:secret")
         for i in range(65):
@@ -55,7 +56,8 @@ def alternating_checks(t):
         t.eq((reply.err, len(reply.value)), (OK, 48000), "repeated checks are within the limit")
 
 
-def multi_read(t):
+def test_multi_read(t):
+    """A multiRead is bounded."""
     with t.server(BUDGET) as server, server.client(timeout=SESSION_MS) as c:
         c.must("create", "/data", bytes(1000000))
         t.eq(c.err("multi_read", [("get", "/data")] * 10), OK, "10 MB")
@@ -68,23 +70,10 @@ def multi_read(t):
         t.eq(c.err("multi_read", [("children", "/d")] * 2), OK, "the connection goes on")
 
 
-def refusal_in_apply(t):
+def test_refusal_in_apply(t):
+    """A refusal by apply names its limit too."""
     with t.server(BUDGET) as server, server.client(timeout=SESSION_MS) as c:
         t.eq(c.err("create", "/a", b"", [(ALL, "digest", f"user{i}:x") for i in range(257)]), INVALIDACL, "257 entries")
         logs(server, "too many entries in an ACL; limit 256")
         t.eq(c.err("create", "/zookeeper/quota/a", bytes(4097)), BADARGUMENTS, "a long quota")
         t.eq(pandotest.metric(server, "zk_pando_cost_refused"), 2, "both are counted")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("auth entries that multiply are refused before the log", auth_expansion, {})
-    runner.run("checks that alternate between two large ACLs", alternating_checks)
-    runner.run("a multiRead is bounded", multi_read)
-    runner.run("a refusal by apply names its limit too", refusal_in_apply)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -3,13 +3,11 @@
 import collections
 import pathlib
 import re
-import sys
 import textwrap
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "man"))
+import manual
 
-import manual  # noqa: E402
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 FENCE = re.compile(r"^( *)```(\w*)(?: title=(\S+))?\n(.*?)^\1```$", re.M | re.S)
 

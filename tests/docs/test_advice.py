@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 """Each of doctor's remedies, each alert and each incident has a case in tests/hosts that provokes and follows it."""
 
 import ast
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import pages  # noqa: E402
-import pandotest  # noqa: E402
+import pages
+
+pytestmark = pytest.mark.no_asan
 
 LITERAL = r'"(?:[^"\\\n]|\\.)*"'
 # Any other phrase in doctor's source counts as advice, unless it is a format or part of a finding's message.
@@ -54,26 +51,19 @@ def remedies():
                 yield text
 
 
-def each_remedy_is_followed(t):
+def test_each_remedy_is_followed(t):
     given, followed = set(remedies()), arguments_of("s.finds", slice(1, 2)) | set(NOT_FOLLOWED)
     t.eq({text for text in given if not text.startswith(tuple(followed))}, set(), "remedies that no case follows")
     t.eq({start for start in followed if not any(text.startswith(start) for text in given)}, set(),
          "remedies that doctor no longer gives")
 
 
-def each_alert_is_raised(t):
+def test_each_alert_is_raised(t):
     alerts = re.findall(r"alert: (\w+)", pages.read(pages.ROOT / "tools/deploy/monitoring/alerts.yml"))
     t.eq(set(alerts) ^ arguments_of("s.alerts"), set(), "alerts without a case, or without a rule")
 
 
-def each_incident_is_rehearsed(t):
+def test_each_incident_is_rehearsed(t):
     titles = set(re.findall(r"^## (.*)", pages.read(pages.ROOT / "docs/operate/incidents.md"), re.M))
     t.eq(titles - arguments_of("Procedure") - arguments_of("blocks"), set(), "incidents without a case")
     t.eq(arguments_of("Procedure") - titles, set(), "cases without a section")
-
-
-if __name__ == "__main__":
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in each_remedy_is_followed, each_alert_is_raised, each_incident_is_rehearsed:
-        runner.run(test.__name__.replace("_", " "), test)
-    runner.finish()

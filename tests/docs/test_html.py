@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The site of tools/manual has every page, the text that the build takes from the source, and no dead link or anchor.
 Opened from its files, it can be searched, and leaves no error in the browser's console."""
 
@@ -8,16 +7,17 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import urllib.parse
 
-SOURCE = pathlib.Path(__file__).resolve().parents[2]
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(SOURCE / "tests/lib/python"))
+import pytest
 
-import browser  # noqa: E402
-import pandotest  # noqa: E402
+import browser
+import pandotest
+
+SOURCE = pathlib.Path(__file__).resolve().parents[2]
+
+pytestmark = pytest.mark.interop
 
 
 # What users ask or paste, and the pages that answer it.
@@ -64,7 +64,7 @@ class Page(html.parser.HTMLParser):
         self.links |= {value for name, value in attrs if name in ("href", "src") and "://" not in value}
 
 
-def check(root):
+def test_pages_and_links(root):
     pages = {path: Page(path) for path in root.rglob("*.html")}
     for source in [*SOURCE.glob("man/*.md"), *SOURCE.glob("docs/*/*.md")]:
         name = source.relative_to(SOURCE).with_suffix(".html")
@@ -101,7 +101,7 @@ def search(b, root):
     assert "/internals/" in first_hits(b, root / "internals", "simulator")[0], "the contributors' book has a search"
 
 
-def browse(root):
+def test_in_a_browser(root):
     with browser.Browser(size=(1400, 900)) as b:
         b.open((root / "index.html").as_uri())
         assert b.texts(".sidebar-tree a")[:2] == ["Concepts", "Getting started"], "the sidebar is in reading order"
@@ -112,11 +112,10 @@ def browse(root):
         assert not console, console
 
 
-if __name__ == "__main__":
+@pytest.fixture(scope="module")
+def root():
     if shutil.which("sphinx-build") is None or browser.missing():
         pandotest.skip("Sphinx or Chromium is not installed")
     with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
         subprocess.run([SOURCE / "tools/manual"], env={**os.environ, "BUILD": directory}, check=True)
-        site = pathlib.Path(directory, "html").resolve()
-        check(site)
-        browse(site)
+        yield pathlib.Path(directory, "html").resolve()

@@ -1,20 +1,17 @@
-#!/usr/bin/env python3
 """Checks that every command, option, key, variable, metric and document that a message names exists, and
 likewise the commands and options that the guides and manual pages quote."""
 
 import itertools
 import json
-import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import command  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
+import command
+import pages
+
+pytestmark = pytest.mark.no_asan
 
 ROOT = pages.ROOT
 STRING = r'"(?:[^"\\\n]|\\.)*"'
@@ -132,7 +129,13 @@ class Names:
         return found
 
 
-def all_exist(t, names):
+@pytest.fixture(scope="module")
+def names(t):
+    return Names(t.server_class.path)
+
+
+def test_all_exist(t, names):
+    """What messages name exists."""
     count = 0
     for path, text in messages():
         count += 1
@@ -141,14 +144,15 @@ def all_exist(t, names):
     t.ok(count > 2000, "only %d messages were found" % count)
 
 
-def quoted_commands_exist(t, names):
+def test_quoted_commands_exist(t, names):
+    """The commands that the documents quote exist."""
     quoted = list(quoted_commands())
     for page, text in quoted:
         t.eq(list(names.wrong_commands(text)), [], "%s: unknown in %r" % (pages.name(page), text))
     t.ok(len(quoted) > 250, "only %d commands were found" % len(quoted))
 
 
-def mistakes_are_caught(t, names):
+def test_mistakes_are_caught(t, names):
     for text in ("use pando rm -r", "run `pando access remove x`", "try pando ls --ttl 3", "try pando delete -Z",
                  "use pandod --timeout 3", "add --no-such", "raise maxSession", "set ssl.keystore.location",
                  "set audit.directory", "see docs/nothing.md", "see pando.conf(8)", "watch zk_pando_nothing",
@@ -156,16 +160,3 @@ def mistakes_are_caught(t, names):
         t.ok(names.wrong(text), text)
     good = "use `pando delete -r PATH` or pandod --check, or raise maxSessions; see pando.conf(5)"
     t.eq(names.wrong(good), [], good)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    names = Names(runner.server_class.path)
-    runner.run("what messages name exists", all_exist, names)
-    runner.run("the commands that the documents quote exist", quoted_commands_exist, names)
-    runner.run("mistakes are caught", mistakes_are_caught, names)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

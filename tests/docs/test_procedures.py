@@ -1,18 +1,15 @@
-#!/usr/bin/env python3
 """The tests in tests/hosts take each block of the operator's guides, and ask for none that is missing.
 
 Those tests are slow and need root, so this only reads their calls of blocks(GUIDE, HEADING, LANGUAGE)."""
 
 import ast
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import pages  # noqa: E402
-import pandotest  # noqa: E402
+import pages
+
+pytestmark = pytest.mark.quick
 
 GUIDES = ("deploying", "backup", "security", "membership", "upgrading", "monitoring")
 # test_sessions.py runs the former, with the blocks that have a title. The latter are settings of Java clients.
@@ -53,18 +50,9 @@ def taken():
                         yield guide, heading, rest[0].value if rest else "sh", position
 
 
-def all_are_taken(t):
+def test_all_are_taken(t):
+    """Each block of the operator's guides has a test."""
     in_guides, in_tests = set(printed()), set(taken())
     t.ok(in_guides, "the guides have blocks")
     t.eq(sorted(in_guides - in_tests), [], "blocks that no test in tests/hosts runs")
     t.eq(sorted(in_tests - in_guides), [], "blocks that a test wants, and the guides lack")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("each block of the operator's guides has a test", all_are_taken)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,16 @@
-#!/usr/bin/env python3
 """Checks that what the documents refer to exists: links, files, metrics, keys and log messages."""
 
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
+import pages
+import pki
+
+pytestmark = pytest.mark.quick
 
 ROOT = pages.ROOT
 PLACEHOLDER = r"\b(?:N|T|ADDR|ADDRESS|DIR|KEY|IDENTITIES|PATH|PEER|PORT|RIGHT|WORD)\b|\.\.\."
@@ -27,7 +25,8 @@ def anchors(page):
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-def links(t):
+def test_links(t):
+    """Links lead somewhere."""
     linked = set()
     for page in pages.all_pages() + pages.manual_pages():
         prose = pages.FENCE.sub("", pages.read(page) + pages.installed(page))
@@ -47,15 +46,18 @@ def links(t):
         t.ok(anchor in anchors(ROOT / path) | {""}, f"alerts.yml: {path} has no heading {anchor}")
 
 
-def source_paths(t):
+def test_source_paths(t):
+    """Source paths exist."""
     for page in pages.all_pages():
         for path in re.findall(r"`((?:daemon|libclient|man|recipes|schema|tests|tools)/[\w./-]*)[` ]",
                                pages.prose(page)):
             t.ok((ROOT / path).exists() or (ROOT / "tests" / path).exists(), f"{pages.name(page)}: there is no {path}")
 
 
-def source_names(t):
-    """A function that is named with a file must be defined there."""
+def test_source_names(t):
+    """The architecture's functions and files exist.
+
+    A function that is named with a file must be defined there."""
     text = pages.prose(ROOT / "docs/internals/architecture.md")
     sources = {path: pages.read(path) for top in ("daemon", "common", "libclient", "recipes")
                for path in (ROOT / top).rglob("*.[ch]")}
@@ -69,8 +71,10 @@ def source_names(t):
              f"architecture.md: {file or 'the source'} does not define {name}")
 
 
-def shell_syntax(t):
-    """These blocks need root or several hosts, so they are only parsed."""
+def test_shell_syntax(t):
+    """Shell snippets parse.
+
+    These blocks need root or several hosts, so they are only parsed."""
     for page in pages.all_pages():
         for block in pages.blocks(page):
             if block.language == "sh":
@@ -104,7 +108,8 @@ def with_jaas_file(text, page, directory):
     return key.sub(lambda m: m[1] + pki.write(directory + "/jaas.conf", jaas.encode()), text)
 
 
-def configurations(t):
+def test_configurations(t):
+    """pandod accepts the configurations."""
     for page in pages.all_pages():
         for block in pages.blocks(page):
             if block.language != "ini":
@@ -126,7 +131,8 @@ def daemon_strings():
     return "\n".join("".join(part[1:-1] for part in re.findall(STRING, token)) for token in tokens if token)
 
 
-def metrics(t):
+def test_metrics(t):
+    """Metrics exist."""
     strings = daemon_strings()
     for page in pages.all_pages():
         for name in re.findall(r"`(zk_\w+)`", pages.prose(page)):
@@ -145,8 +151,10 @@ def quoted_messages():
         yield from ((name, line) for line in " ".join(term.replace('"', '\\"').split()).split(" **or** "))
 
 
-def messages(t):
-    """Messages are assembled from parts, so the text between placeholders and colons is looked up piece by piece."""
+def test_messages(t):
+    """Quoted messages exist.
+
+    Messages are assembled from parts, so the text between placeholders and colons is looked up piece by piece."""
     strings = daemon_strings()
     quoted = list(quoted_messages())
     t.eq(len({name for name, _ in quoted}), 2, "pages that quote messages")
@@ -156,7 +164,8 @@ def messages(t):
         t.ok(not missing, f"{name}: pandod does not log {missing} of {message!r}")
 
 
-def headline_figures(t):
+def test_headline_figures(t):
+    """The README's figures are those of the benchmarks."""
     def figures(text):
         return set(re.findall(r"\| ([\d,.]+(?:/s| [a-zA-Zµ]+))(?= )", text))
 
@@ -166,29 +175,12 @@ def headline_figures(t):
          "figures that only README.md has")
 
 
-def scheduler(t):
-    """tests/recipes/test_examples.py kills and pauses the original."""
+def test_scheduler(t):
+    """The excerpts are those of the example program.
+
+    tests/recipes/test_examples.py kills and pauses the original."""
     excerpts = [b.text for b in pages.blocks(ROOT / "docs/use/recipes.md") if b.language == "c" and not b.title]
     source = pages.read(ROOT / "recipes/examples/scheduler.c")
     t.ok(excerpts, "docs/use/recipes.md has excerpts")
     for excerpt in excerpts:
         t.ok(" ".join(excerpt.split()) in " ".join(source.split()), f"scheduler.c does not contain:\n{excerpt}")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("links lead somewhere", links)
-    runner.run("source paths exist", source_paths)
-    runner.run("the architecture's functions and files exist", source_names)
-    runner.run("shell snippets parse", shell_syntax)
-    runner.run("pandod accepts the configurations", configurations)
-    runner.run("metrics exist", metrics)
-    runner.run("quoted messages exist", messages)
-    runner.run("the README's figures are those of the benchmarks", headline_figures)
-    runner.run("the excerpts are those of the example program", scheduler)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

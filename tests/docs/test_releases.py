@@ -1,18 +1,18 @@
-#!/usr/bin/env python3
 """The list of releases, the changelog, and each file that names the version agree."""
 
 import pathlib
 import re
-import sys
+
+import pytest
+
+import releases
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(ROOT / "tests/lib/python"))
 
-import releases  # noqa: E402
+pytestmark = pytest.mark.no_asan
 
 
-def main():
+def test_the_version_is_the_same_everywhere():
     version = re.search(r"^  version: '(.*)',", (ROOT / "meson.build").read_text(), re.M)[1]
     sections = re.findall(r"^## (.*)", (ROOT / "CHANGELOG.md").read_text(), re.M)
     wanted = ["Unreleased" if version.endswith("-dev") else version, *reversed(releases.COMMITS)]
@@ -22,7 +22,3 @@ def main():
     for path in [ROOT / "docs/operate/containers.md", container / "chart/Chart.yaml", *container.glob("*.yaml")]:
         named = set(re.findall(r"(?:^version: |pando:)(\d+\.\d+\.[-\w]+)", path.read_text(), re.M))
         assert named == {version}, f"{path} names the versions {named}, and meson.build {version}"
-
-
-if __name__ == "__main__":
-    main()

@@ -1,22 +1,19 @@
-#!/usr/bin/env python3
 """Follows the procedures of docs/operate/security.md that need hosts. Commands and keys are taken from the guide as
 they stand."""
 
 import json
-import pathlib
 import re
-import sys
 import textwrap
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect  # noqa: E402
-from deployment import Deployment  # noqa: E402
-from light_hosts import LightHosts  # noqa: E402
+import built
+import pages
+from command import expect
+from deployment import Deployment
+from light_hosts import LightHosts
+
+pytestmark = [pytest.mark.no_asan, pytest.mark.usefixtures("own_network")]
 
 GUIDE = pages.read(pages.ROOT / "docs/operate/security.md")
 CURL = "curl -sS --fail-with-body --noproxy '*' "
@@ -34,8 +31,9 @@ def configure(d, settings):
     d.run("pando setup prod")
 
 
-def live_ensemble(t, apis):
+def test_live_ensemble(t):
     """One server; tests/proc/command/test_setup_pull.py has the steps between members."""
+    apis = ["etcd", "consul"] if built.features()["etcd"] else ["consul"]
     add_tls, close_ports = blocks("Securing a live ensemble", "sh")
     (close_keyspaces,) = blocks("etcd's and Consul's ports", "sh")
     writes = {"etcd": """:2379/v3/kv/put -d '{"key": "L2s="}'""", "consul": ":8500/v1/kv/k -X PUT"}
@@ -76,7 +74,8 @@ def check_audit_log(t, d):
     expect(t, d.shell(f"sed /payroll/s/admin/ann/ {log} >forged.log; {verify} forged.log"), 1, "is not as the server")
 
 
-def passwords(t):
+@pytest.mark.needs("sasl")
+def test_passwords(t):
     (jaas,) = blocks("Passwords", "text")
     with Deployment(t.server_class, 1) as d:
         d.run(f"pando setup prod {d[1].host}")
@@ -90,25 +89,3 @@ def passwords(t):
             request = f"{CURL} --cacert prod/ca.crt 'https://{d[1].host}:8443{path}'"
             expect(t, d.shell(request + " --cert prod/admin.crt --key prod/admin.key -o /dev/null"), 0)
         expect(t, d.shell(request), 22, "error: 401")
-
-
-def add_options(parser):
-    parser.add_argument("--no-sasl", action="store_true", help="the build has no SASL")
-    parser.add_argument("--no-etcd", action="store_true", help="the build does not serve etcd's API")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, add_options)
-    ensemble.enter()
-    if ensemble.uncuttable is not None:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("the steps secure a live server, and its audit log shows a forgery", live_ensemble,
-               ["consul"] if options.no_etcd else ["etcd", "consul"])
-    if not options.no_sasl:
-        runner.run("the password recipe leaves a way into the page and the API", passwords)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

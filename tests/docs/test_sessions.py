@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs the shell sessions of the README, the guides and the files *_session.md, and compares what they print.
 
 Each page gets an empty directory and one bash process. A code block with "title=NAME" is saved under that name, and
@@ -26,16 +25,25 @@ import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import exits  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-from transcript import matches  # noqa: E402
+import built
+import exits
+import pages
+import pandotest
+from transcript import matches
+from variants import Variant
+
+OPTIONS = {"etcdctl": False}  # the pages that run it
+pytestmark = pytest.mark.needs("no sanitizer")
+VARIANTS = [
+    Variant("plain"),
+    Variant("etcdctl", pytest.mark.interop, etcdctl=True),
+]
+LIBRARIES = [built.library("libclient", "pando"), built.library("recipes", "pando-recipes")]
 
 PATIENCE = 120
-BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", pages.ROOT / "build"))
+BUILD = built.DIRECTORY
 PORT = re.compile(r"(?:(?<=127\.0\.0\.1[:/])|(?<=secureClientPort=))[1-9]\d*")
 PROMPT = "\x1eready"
 STEP = re.compile(pages.FENCE.pattern + r"|^ *<!-- (?P<kind>\$|retry|varies:) (?P<text>[^\n]*?) ?-->$", re.M | re.S)
@@ -63,7 +71,7 @@ class Shell:
 
         env = {key: value for key, value in os.environ.items() if not key.startswith("PANDO_")}
         env.update(PANDO_SERVERS=servers, HOME=directory, LC_ALL="C.UTF-8", TERM="dumb",
-                   PATH=paths("tools", "daemon") + ":" + env["PATH"],
+                   PATH=":".join([paths("tools", "daemon"), os.path.dirname(sys.executable), env["PATH"]]),
                    PKG_CONFIG_PATH=paths("meson-uninstalled"), LD_LIBRARY_PATH=paths("libclient", "recipes"))
         self.process = subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                         stderr=subprocess.STDOUT, cwd=directory, env=env, start_new_session=True)
@@ -138,7 +146,13 @@ def script(page):
     return "\n".join(step.line for step in steps(pages.read(page)) if isinstance(step, Command))
 
 
-def run_page(t, page):
+def pages_with_sessions(options):
+    return {pages.name(page): page for page in [*pages.all_pages(), *sorted(pages.ROOT.glob("tests/docs/*_session.md"))]
+            if (sessions := script(page)) and ("etcdctl" in sessions) == options.etcdctl}
+
+
+@pytest.mark.parametrize_by("page", pages_with_sessions)
+def test_page(t, page):
     ports = Ports()
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-docs-")))
@@ -154,18 +168,3 @@ def run_page(t, page):
             passed, output = attempt(shell, step)
             if not t.ok(passed, f"$ {step.line}\nexpected:\n{step.expected}\ngot:\n{output}{server_logs(directory)}"):
                 return  # later commands depend on this one
-
-
-def main():
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--etcdctl", action="store_true", help="the pages that run it"))
-    runner = pandotest.Runner(options, server_class)
-    for page in [*pages.all_pages(), *sorted(pages.ROOT.glob("tests/docs/*_session.md"))]:
-        sessions = script(page)
-        if sessions and ("etcdctl" in sessions) == options.etcdctl:
-            runner.run(pages.name(page), run_page, page)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

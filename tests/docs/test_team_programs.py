@@ -1,23 +1,22 @@
-#!/usr/bin/env python3
 """The C programs of docs/use/recipes.md, as the team of an ensemble from `pando setup`, with the unit's variables."""
 
-import os
 import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-from command import PATIENCE, environment, expect  # noqa: E402
-from deployment import Deployment  # noqa: E402
-from programs import Service  # noqa: E402
+import built
+import pages
+import pandotest
+from command import PATIENCE, environment, expect
+from deployment import Deployment
+from programs import Service
 
-BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", pages.ROOT / "build"))
+pytestmark = [pytest.mark.needs("no sanitizer"), pytest.mark.usefixtures("own_network")]
+LIBRARIES = [built.library("libclient", "pando"), built.library("recipes", "pando-recipes")]
+
+BUILD = built.DIRECTORY
 GUIDE = "docs/use/recipes.md"
 
 
@@ -42,7 +41,22 @@ class Team:
             return program.process.wait(PATIENCE), program.output.text()
 
 
-def programs_work(t, d, team):
+@pytest.fixture(scope="module")
+def d(t):
+    with Deployment(t.server_class, 3) as d:
+        d.run("pando setup prod " + " ".join(host.host for host in d))
+        d.bootstrap(list(d))
+        d.run("umask 077; pando team add app >app.password; pando access close")
+        pandotest.wait_until(lambda: all(host.metric("zk_pando_access_mode") == 2 for host in d), "the roles")
+        yield d
+
+
+@pytest.fixture(scope="module")
+def team(d):
+    return Team(d)
+
+
+def test_programs_work(t, d, team):
     expect(t, team.run("report"), 0, "UPDATE")
     expect(t, team.run("workers", "put", "four"), 0)
     pandotest.wait_until(lambda: "four: 4" in expect(t, team.run("workers", "work"), 0), "the result")
@@ -54,29 +68,9 @@ def programs_work(t, d, team):
         d.until("pando service list /app/services | grep greeter")
 
 
-def failed_logins_are_explained(t, _, team):
+def test_failed_logins_are_explained(t, team):
     (team.home / "wrong").write_text("digest:app:wrong\n")
     for words in ["report"], ["workers", "work"], ["greeter"]:
         expect(t, team.run(*words, PANDO_AUTH_FILE="missing"), 1, "missing")
         expect(t, team.run(*words, PANDO_AUTH_FILE=""), 1, "/app/")
     expect(t, team.run("report", PANDO_AUTH_FILE="wrong"), 1, "refused the login")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    with Deployment(runner.server_class, 3) as d:
-        d.run("pando setup prod " + " ".join(host.host for host in d))
-        d.bootstrap(list(d))
-        d.run("umask 077; pando team add app >app.password; pando access close")
-        pandotest.wait_until(lambda: all(host.metric("zk_pando_access_mode") == 2 for host in d), "the roles")
-        team = Team(d)
-        for test in programs_work, failed_logins_are_explained:
-            runner.run(test.__name__.replace("_", " "), test, d, team)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

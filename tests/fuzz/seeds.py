@@ -7,14 +7,9 @@ import gzip
 import os
 import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
-
-import zkfiles  # noqa: E402
-import zkwire  # noqa: E402
-from grpc_wire import encode  # noqa: E402
-
+import zkfiles
+import zkwire
+from grpc_wire import encode
 
 ACL = [(31, "digest", "al:x"), (1, "ip", "127.0.0.0/8"), (31, "auth", "")]
 REQUESTS = {

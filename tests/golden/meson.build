@@ -1,5 +1,4 @@
-# What a program writes, compared with what stands beside the test; --rewrite accepts the new.
-test('golden schema', python, args: files('schema/test_gen.py'), timeout: 60)
+# What a program writes, compared with what stands beside the test.
 
 # Scenarios of the replicated state. To accept what has changed: golden_state --rewrite FILE...
 golden_state_exe = executable('golden_state', 'golden_state.c', 'golden.c',

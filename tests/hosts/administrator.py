@@ -12,7 +12,6 @@ import attached
 import debian
 import machines
 import pages
-import pandotest
 import releases
 from machines import until
 
@@ -22,23 +21,18 @@ RELEASE, RELEASE_COMMIT = releases.LAST, releases.LAST_COMMIT
 PACKAGES = "PANDO_TEST_PACKAGES"
 
 
-def start(description, add_options=lambda parser: None):
-    """(the Runner, a work directory), in namespaces of their own, so that several tests can run at once."""
-    def options(parser):
-        parser.add_argument("--packages", metavar="DIR", type=pathlib.Path,
-                            help="use these packages instead of building them")
-        add_options(parser)
-
-    t = pandotest.Runner(*pandotest.arguments(description, options))
+def start():
+    """A work directory, in namespaces of its own, so that several tests can run at once. The packages are built, unless
+    PANDO_TEST_PACKAGES names a directory of them."""
     machines.need("systemd-nspawn", "debootstrap", "ip", "git", "curl")
     attached.need()
     # Only outside is there a network.
     if machines.INSIDE not in os.environ:
-        packages = t.options.packages or debian.current_packages()
+        packages = pathlib.Path(os.environ.get(PACKAGES) or debian.current_packages()).resolve()
         debian.server_root(packages)
         debian.released_packages(RELEASE_COMMIT)
         os.environ[PACKAGES] = str(packages)
-    return t, machines.isolate()
+    return machines.isolate()
 
 
 def blocks(guide, title, language="sh"):

@@ -57,11 +57,6 @@ class AttachedEnsemble(Shell):
         self.t.checked(until, f"the voters are {ids}", lambda: ids == tuple(
             map(int, re.findall(r"^server\.(\d+)=.*:participant", self.run("pando members")[1], re.M))))
 
-    def go_through(self, *procedures):
-        """Each is a test, and starts where the one before ended."""
-        for procedure in procedures:
-            self.t.run(procedure.__name__, procedure, self)
-
     def attach(self, names=VOTERS, etcd=True):
         """Restarts the applications, with the present ca.crt."""
         self.close()

@@ -1,19 +1,17 @@
-"""For the tests of the chart: a cluster, the guide's commands, and a runner that gives each case its own cluster."""
+"""For the tests of the chart: a cluster, the guide's commands, and a node for each case."""
 
-import concurrent.futures
 import contextlib
-import functools
 import json
 import os
 import pathlib
 import re
 import signal
 import subprocess
-import sys
 import time
 
 import apps
 import attached
+import built
 import debian
 import exits
 import image
@@ -279,42 +277,18 @@ def run_case(t, k, case):
         raise
 
 
-def run_side_by_side(names, jobs):
-    def passes(name):
-        done = subprocess.run([sys.executable, *sys.argv, "--case", name], stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, check=False)
-        print(done.stdout, flush=True)
-        return done.returncode == 0
-
-    with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
-        failed = [name for name, passed in zip(names, pool.map(passes, names)) if not passed]
-    print(f"in all: {len(names) - len(failed)} passed, {len(failed)} failed", *failed, sep="\n# ")
-    sys.exit(bool(failed or not names))
-
-
-def add_options(cases, parser):
-    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 30
-    parser.add_argument("--jobs", type=int, default=max(1, min(2 * len(os.sched_getaffinity(0)), memory_gib // 2)),
-                        help="cases at a time; each takes up to half a core and 1 GiB")
-    parser.add_argument("--case", nargs="+", choices=cases, help="run exactly these; a single one shows its progress")
-
-
-def main(description, cases):
-    t = pandotest.Runner(*pandotest.arguments(description, functools.partial(add_options, cases)))
+@contextlib.contextmanager
+def cluster_for(name):
+    """Takes this process into a node of its own, for the case of that name. It takes up to half a core and 1 GiB."""
     attached.need()
     kubelet.need()
     apps.prefer("kubernetes-helm")
     apps.prefer("kubernetes-client")
-    names = t.options.case or [one for one in cases if (t.options.only or "") in one]
-    if not t.options.case or len(names) > 1:
-        run_side_by_side(names, t.options.jobs)
-    (name,) = names
     packages = name.startswith("released") and debian.released_packages(RELEASE_COMMIT)
     kubelet.isolate()
     with contextlib.ExitStack() as stack:
         k = Cluster(stack)
         if packages:
             load_release(k, packages)
-        kubelet.load_pando(re.search(r"\d\S+", pando("version")[1])[0], os.path.abspath(t.server_class.path))
-        t.run(name, run_case, k, cases[name])
-    t.finish()
+        kubelet.load_pando(re.search(r"\d\S+", pando("version")[1])[0], built.PANDOD)
+        yield k

@@ -12,7 +12,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tarfile
 import tempfile
 import uuid
@@ -23,6 +22,7 @@ import image
 import kube
 import machines
 import pandotest
+import workers
 from machines import INSIDE, call, until
 
 ADDRESS, DNS, PODS = "10.244.0.1", "10.244.0.2", "10.244.0.0/16"
@@ -74,7 +74,7 @@ def remove_cgroup(top):
 
 
 def run_inside():
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with contextlib.ExitStack() as stack:
         work = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
         cgroups = [own / os.path.basename(work) for _, _, own in hierarchies()]
@@ -89,11 +89,11 @@ def run_inside():
                 write(cgroup / "cpu.shares", "4096")
         env = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
         # The shell reaps orphans, and everything ends with it.
-        return subprocess.run(
+        return workers.run_again(
             ["unshare", "--net", "--mount", "--pid", "--ipc", "--uts", "--cgroup", "--fork", "--kill-child",
-             "--mount-proc", "sh", "-c", '"$@"; exit', "sh", sys.executable, *sys.argv],
+             "--mount-proc", "sh", "-c", '"$@"; exit', "sh"],
             preexec_fn=lambda: [write(cgroup / "cgroup.procs", "0") for cgroup in cgroups],
-            env=env | {INSIDE: work, "TMPDIR": work}, check=False).returncode
+            env=env | {INSIDE: work, "TMPDIR": work})
 
 
 def need():
@@ -104,10 +104,10 @@ def need():
 
 
 def isolate():
-    """Runs this program again in new namespaces and cgroups, and returns only there."""
+    """Runs this process's cases again in new namespaces and cgroups, and returns only there."""
     mounted = list(hierarchies())
     if INSIDE not in os.environ:
-        sys.exit(run_inside())
+        os._exit(run_inside())
     work = pathlib.Path(os.environ[INSIDE])
     call("mount", "-t", "sysfs", "-o", "ro", "sysfs", "/sys")
     call("mount", "-t", "tmpfs", "cgroups", "/sys/fs/cgroup")

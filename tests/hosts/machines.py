@@ -2,20 +2,20 @@
 
 import os
 import pathlib
-import re
 import pty
+import re
 import selectors
 import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 import uuid
 
 import exits
 import pandotest
+import workers
 
 PATIENCE = 120
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -61,21 +61,22 @@ def at_terminal(command, timeout, answers):
 def need(*programs):
     """Skips the test unless it runs as root, may create namespaces, and has the programs."""
     if os.geteuid() != 0 or subprocess.run(["unshare", "--mount", "--net", "true"], check=False).returncode != 0:
-        print("SKIPPED: this needs root, and the right to create namespaces")
-        sys.exit(pandotest.SKIP)
+        pandotest.lacks_privilege("this needs root, and the right to create namespaces")
     for program in programs:
         if shutil.which(program) is None:
             pandotest.skip(f"{program} is not installed")
 
 
 def isolate(network=True):
-    """Runs this program again in new namespaces. There it returns a directory that is removed afterwards."""
+    """Runs this process's cases again in new namespaces, so call it before the first has begun.
+    There it returns a directory that is removed afterwards."""
     if INSIDE not in os.environ:
         with tempfile.TemporaryDirectory(prefix="pando-test-") as work:
             unshare = ["unshare", "--mount", "--cgroup", "--pid", "--fork", "--kill-child", "--mount-proc"]
             # The shell reaps orphans.
-            command = [*unshare, *["--net"] * network, "sh", "-c", '"$@"; exit', "sh", sys.executable, *sys.argv]
-            sys.exit(subprocess.run(command, env={**os.environ, INSIDE: work}, check=False).returncode)
+            status = workers.run_again([*unshare, *["--net"] * network, "sh", "-c", '"$@"; exit', "sh"],
+                                       env={**os.environ, INSIDE: work})
+        os._exit(status)
     # An overlay cannot lie on another, which the temporary directory of a container is.
     call("mount", "-t", "tmpfs", "work", os.environ[INSIDE])
     call("mount", "-t", "cgroup2", "cgroup2", "/sys/fs/cgroup")

@@ -14,6 +14,8 @@ import struct
 import time
 import urllib.request
 
+import pytest
+
 import administrator
 import attached
 import machines
@@ -343,30 +345,19 @@ def narrow_link(host, rate):
     machines.call("tc", "qdisc", "delete", "dev", host.name, "root")
 
 
-def main(description, cases, deploy=MonitoredEnsemble.deploy, alone=()):
-    """The cases share an ensemble until one fails. `alone` has (case, number of hosts) for those that deploy one."""
-    machines.need("prometheus", "tc")
-    t, work = administrator.start(description)
-    site = None
+def deploys_its_own(hosts):
+    """Marks a case whose `s` has that many hosts, and no ensemble yet."""
+    return pytest.mark.parametrize("own_hosts", [hosts])
 
-    def run(t, case, count):
-        nonlocal site
-        if site is None:
-            site = MonitoredEnsemble(t, work / case.__name__, count or 3)
-            site.boot()
-            if not count:
-                deploy(site)
-        case(t, site)
 
-    try:
-        for case, count in [*alone, *((case, None) for case in cases)]:
-            t.run(case.__name__, run, case, count)
-            if site and (t.failures or count):
-                for host in site.members if t.failures and site.members else ():
-                    print(f"# {host.name} said last:", *site.log(host).splitlines()[-8:], sep="\n#   ", flush=True)
-                site.close()
-                site = None
-    finally:
-        if site:
-            site.close()
-    t.finish()
+@contextlib.contextmanager
+def booted(t, work, hosts, deploy):
+    """The ensemble. If a case fails meanwhile, it shows what the members said last."""
+    failed = t.failed_tests
+    with contextlib.closing(MonitoredEnsemble(t, work / f"site{t.tests}", hosts)) as site:
+        site.boot()
+        if deploy:
+            deploy(site)
+        yield site
+        for host in site.members if t.failed_tests > failed and site.members else ():
+            print(f"# {host.name} said last:", *site.log(host).splitlines()[-8:], sep="\n#   ", flush=True)

@@ -1,25 +1,23 @@
-#!/usr/bin/env python3
 """The procedures of docs/operate on an ensemble that came from ZooKeeper, has a company's CA, and is behind a bastion.
 
 Its members have unusual ports, serve clients at one address only, and have no reconfig. The administrator has no route
 to them. A lock's holder runs on the bastion, and must keep its lock through everything but a restore."""
 
-import pathlib
 import re
 import shutil
 import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import debian  # noqa: E402
-import pages  # noqa: E402
-import pki  # noqa: E402
-from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, fresh_hosts, give_packages, home  # noqa: E402
-from administrator import in_sync, install, start  # noqa: E402
-from attached_site import APPLY, VOTERS, AttachedEnsemble  # noqa: E402
-from command import expect  # noqa: E402
-from machines import address, call, until  # noqa: E402
+import debian
+import pages
+import pki
+from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, fresh_hosts, give_packages, home, in_sync, install
+from attached_site import APPLY, VOTERS, AttachedEnsemble
+from command import expect
+from machines import address, call, until
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 ZOOKEEPER_DATA = pages.ROOT / "tests/proc/zookeeper/recorded/3.9.3-ensemble.tar.xz"
 ZOO_CFG = """dataDir=/var/lib/zookeeper
@@ -100,7 +98,14 @@ def listening(host):
     return sorted(row.split()[3] for row in host.must("ss -Hltnp").splitlines() if "pandod" in row)
 
 
-def moving_and_adopting(t, s):
+@pytest.fixture(scope="module")
+def s(t, work):
+    with fresh_hosts(work, 5) as (admin, hosts), Company(t, admin, hosts, work) as s:
+        yield s
+
+
+@pytest.mark.first
+def test_moving_and_adopting(t, s):
     """To the last release, as in docs/start/migrating.md."""
     lines = "".join(line(n, host) + "\n" for n, host in enumerate(s.members, 1))
     crl = s.ca.numbered_crl(1, {})
@@ -128,12 +133,12 @@ def moving_and_adopting(t, s):
     t.eq(s.pids(), before, "no restart")
 
 
-def upgrading(t, s):
+def test_upgrading(t, s):
     s.does(*blocks("upgrading", "Rolling upgrade or restart"), ": updated")
     t.ok(RELEASE not in s.client("pando status")[1], "all are upgraded")
 
 
-def a_setting_after_a_renewal(t, s):
+def test_a_setting_after_a_renewal(t, s):
     """The CA's agent has replaced the files on the hosts."""
     crl, stores = s.ca.numbered_crl(2, {s.thief: "keyCompromise"}), [s.key_store(host) for host in s.members]
     for host, store in zip(s.members, stores):
@@ -149,14 +154,14 @@ def a_setting_after_a_renewal(t, s):
     s.refuses_the_thief()
 
 
-def securing(t, s):
+def test_securing(t, s):
     for step in blocks("security", "Securing a live ensemble"):
         s.does(step)
     t.eq(listening(s.members[0]), ["*:3181", address("zoo1") + ":2281"], "the ports")
     expect(t, s.run(*blocks("security", "Renew the certificates")), 1, "ca.key is missing")
 
 
-def restarting(t, s):
+def test_restarting(t, s):
     s.members[0].must("systemctl stop pandod ssh")
     before = s.pids()
     expect(t, s.run("prod/install --restart"), 1, "needs a restart")
@@ -167,7 +172,7 @@ def restarting(t, s):
     t.ok(not set(before) & set(s.pids()), "all have restarted")
 
 
-def adding_and_removing(t, s):
+def test_adding_and_removing(t, s):
     (add,), (remove,) = blocks("membership", "Add a member"), blocks("membership", "Remove a member")
     files = f"prod/hosts/{name_of(s.spare)}"
     expect(t, s.run(add), 1, "own secureClientPortAddress", files + "/pando.conf")
@@ -184,7 +189,7 @@ def adding_and_removing(t, s):
     s.has_members()
 
 
-def replacing_a_dead_host(t, s):
+def test_replacing_a_dead_host(t, s):
     s.spare.must("rm -rf /etc/pando/* /etc/pando/.installed* /var/lib/pando/*")
     s.members[0].must("systemctl stop pandod ssh")
     s.members[0] = s.spare
@@ -194,14 +199,14 @@ def replacing_a_dead_host(t, s):
     s.refuses_the_thief()
 
 
-def losing_the_directory(t, s):
+def test_losing_the_directory(t, s):
     before = s.pids(), s.must("cat prod/ensemble.conf")
     shutil.rmtree(home(s.admin) / "prod")
     s.does(blocks("incidents", "The setup directory is lost")[0] + APPLY)
     t.eq((s.pids(), s.must("cat prod/ensemble.conf")), before, "the servers and the settings")
 
 
-def backing_up_and_restoring(t, s):
+def test_backing_up_and_restoring(t, s):
     s.client("pando create /saved")
     s.does("pando setup prod --audit\n" + blocks("backup", "Change the key")[0], "will take backups")
     host = s.members[1]
@@ -219,7 +224,7 @@ def backing_up_and_restoring(t, s):
     s.refuses_the_thief()
 
 
-def losing_the_majority(t, s):
+def test_losing_the_majority(t, s):
     for host in s.members[1:]:
         host.must("systemctl stop pandod ssh")
     until("the survivor has no quorum", lambda: s.client("pando --timeout 2s sync /")[0] != 0)
@@ -229,16 +234,3 @@ def losing_the_majority(t, s):
     expect(t, s.answer("prod/restore --rejoin"), 0)
     in_sync(s.bastion, s.login())
     expect(t, s.client("pando stat /saved"), 0)
-
-
-def main():
-    t, work = start(__doc__)
-    with fresh_hosts(work, 5) as (admin, hosts), Company(t, admin, hosts, work) as s:
-        t.run(f"moving_and_adopting, before {t.options.only or 'the rest'}", moving_and_adopting, s)
-        s.go_through(upgrading, a_setting_after_a_renewal, securing, restarting, adding_and_removing,
-                     replacing_a_dead_host, losing_the_directory, backing_up_and_restoring, losing_the_majority)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

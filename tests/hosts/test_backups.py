@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The procedures of docs/operate/backup.md: with a member down, as printed, and a second time.
 
 Applications stay attached."""
@@ -7,15 +6,16 @@ import pathlib
 import re
 import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import machines  # noqa: E402
-from administrator import blocks, home, install, start  # noqa: E402
-from attached_site import APPLY, AT_ADMIN, VOTERS, deployed, printed_commands  # noqa: E402
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
-from programs import Service  # noqa: E402
+import machines
+from administrator import blocks, home, install
+from attached_site import APPLY, AT_ADMIN, VOTERS, deployed, printed_commands
+from command import expect
+from machines import until
+from programs import Service
+
+pytestmark = [pytest.mark.hosts, pytest.mark.gate(stage="hosts"), pytest.mark.needs("no instruments")]
 
 TAKE, CHECK = blocks("backup", "Take a backup")
 (RESTORE,) = blocks("backup", "Restore")
@@ -32,7 +32,13 @@ def has_upload(s, server_id, key):
     return s.run(f"pando backup --check --key-file {key} $(ls uploads/*-{server_id}-* | tail -n 1)")[0] == 0
 
 
-def uploading_and_changing_the_key(t, s):
+@pytest.fixture(scope="module")
+def s(t, work):
+    with deployed(t, work, 4) as s:
+        yield s
+
+
+def test_uploading_and_changing_the_key(t, s):
     s.must("mkdir uploads; pando cert issue prod store --member backups.example.net --out .")
     s.save("prod/netrc", "machine backups.example.net login pando password secret\n")
     for host in *s.members, s.spare:
@@ -56,7 +62,7 @@ def uploading_and_changing_the_key(t, s):
     s.doctor_is_content()
 
 
-def recovering_a_subtree(t, s):
+def test_recovering_a_subtree(t, s):
     (recover,) = blocks("backup", "Recover a subtree")
     s.must("pando create -p /billing/a/b old; pando create /billing/closed old x509:CN=other:r")
     before = s.must("pando dump --plain /billing")
@@ -70,7 +76,7 @@ def recovering_a_subtree(t, s):
         t.eq(host.must("find /tmp /var/tmp /dev/shm -name 'pando-*' -o -name result"), "", f"leftovers on {host.name}")
 
 
-def refusing_to_restore(t, s):
+def test_refusing_to_restore(t, s):
     s.must(TAKE + "head -c -100 monday.backup >short.backup; (umask 077; openssl rand -hex 32 >other.key)\n"
            "pando backup --key-file other.key foreign.backup")
     before = s.pids()
@@ -99,7 +105,7 @@ def interrupted_at_each_step(t, s, script):
     return result[1]
 
 
-def restoring_and_rolling_back(t, s):
+def test_restoring_and_rolling_back(t, s):
     saved = s.apps.mark()
     s.must(TAKE + "pando create /later")
     stopped = s.apps.mark()
@@ -119,7 +125,7 @@ def restoring_and_rolling_back(t, s):
     t.ok("later" in s.must("pando ls /"), "the tree is as it was before the restore")
 
 
-def restoring_old_logins(t, s):
+def test_restoring_old_logins(t, s):
     s.must("pando team add moved >/dev/null; pando team add gone >/dev/null; pando admin add gone")
     saved = s.apps.mark()
     s.must(TAKE + "pando user passwd -g moved; pando admin remove gone; pando team delete gone; pando admin add moved")
@@ -128,7 +134,7 @@ def restoring_old_logins(t, s):
     s.check("a restore", sessions_end=True, back_to=saved)
 
 
-def restoring_without_a_host(t, s):
+def test_restoring_without_a_host(t, s):
     saved = s.apps.mark()
     s.must(TAKE)
     s.members[0].must("systemctl stop pandod ssh")
@@ -140,7 +146,7 @@ def restoring_without_a_host(t, s):
     s.doctor_is_content()
 
 
-def losing_a_site(t, s):
+def test_losing_a_site(t, s):
     promote, bring_back = blocks("backup", "Losing a site")
     rejoin, demote = bring_back.replace("far1", "zoo4").splitlines()
     advice = s.must("pando setup prod --observers zoo4.example.net")
@@ -165,7 +171,7 @@ def losing_a_site(t, s):
     s.doctor_is_content()
 
 
-def losing_the_majority(t, s):
+def test_losing_the_majority(t, s):
     mark = s.apps.mark()
     down, survivor, *wiped = [*s.members, s.spare]
     s.must(f"pando -s {VOTERS[1]} sync /")
@@ -179,16 +185,3 @@ def losing_the_majority(t, s):
     s.must(REJOIN)
     s.check("a recovery from one survivor", sessions_end=True, back_to=mark)
     s.apps.hand_over()
-
-
-def main():
-    t, work = start(__doc__)
-    with deployed(t, work, 4) as s:
-        s.go_through(uploading_and_changing_the_key, recovering_a_subtree, refusing_to_restore,
-                     restoring_and_rolling_back, restoring_old_logins, restoring_without_a_host, losing_a_site,
-                     losing_the_majority)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,22 +1,32 @@
-#!/usr/bin/env python3
 """The procedures of docs/operate for an ensemble without a setup directory, with applications attached.
 
 It begins without TLS on the last release, and ends up adopted and secured."""
 
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import attached  # noqa: E402
-import debian  # noqa: E402
-from administrator import RELEASE, RELEASE_COMMIT, SECURED, USER, blocks, edited, fresh_hosts  # noqa: E402
-from administrator import give_packages, home, in_sync, install, start, sudo_without_password  # noqa: E402
-from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble, addresses  # noqa: E402
-from command import expect  # noqa: E402
-from machines import ASKS_FOR_PASSWORD, until  # noqa: E402
+import attached
+import debian
+from administrator import (
+    RELEASE,
+    RELEASE_COMMIT,
+    SECURED,
+    USER,
+    blocks,
+    edited,
+    fresh_hosts,
+    give_packages,
+    home,
+    in_sync,
+    install,
+    sudo_without_password,
+)
+from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble, addresses
+from command import expect
+from machines import ASKS_FOR_PASSWORD, until
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 (PLAIN,) = blocks("deploying", "Without TLS", "ini")
 # From the guide of 0.6.0.
@@ -56,7 +66,28 @@ class HandMade(AttachedEnsemble):
         self.check("a restart with " + settings)
 
 
-def growing_a_standalone_server(t, s):
+@pytest.fixture(scope="module")
+def all_hosts(work):
+    with fresh_hosts(work, 4) as (admin, hosts):
+        for host in hosts:
+            install(host, "/packages/*.deb")
+        yield admin, hosts
+
+
+@pytest.fixture(scope="module")
+def s(t, all_hosts):
+    with HandMade(t, *all_hosts) as s:
+        yield s
+
+
+@pytest.fixture
+def no_password(all_hosts):
+    with sudo_without_password(all_hosts[1]):
+        yield
+
+
+@pytest.mark.usefixtures("no_password")
+def test_growing_a_standalone_server(t, s):
     first, second, third = s.members
     edit([first], APIS + "clientPortAddress=0.0.0.0")
     first.must("systemctl start pandod")
@@ -69,7 +100,9 @@ def growing_a_standalone_server(t, s):
         s.apps.check(f"the start of {host.name}")
 
 
-def deploying_the_release(t, s):
+@pytest.mark.first
+@pytest.mark.usefixtures("no_password")
+def test_deploying_the_release(t, s):
     """The third host comes late, and the first is started twice."""
     s.close()
     for host in s.members:
@@ -86,7 +119,9 @@ def deploying_the_release(t, s):
     t.eq(s.must("pando status").count(RELEASE), 3, "the versions")
 
 
-def upgrading(t, s):
+@pytest.mark.first
+@pytest.mark.usefixtures("no_password")
+def test_upgrading(t, s):
     def settings():
         return [host.must("cd /etc/pando; cat pando.conf; stat -c '%U %G %a' pando.conf; dpkg --audit")
                 for host in s.members]
@@ -101,7 +136,8 @@ def upgrading(t, s):
     t.eq([host.must("find /var/lib/pando -name initialize") for host in s.members], [""] * 3, "files that bootstrap")
 
 
-def replacing_a_member(t, s):
+@pytest.mark.usefixtures("no_password")
+def test_replacing_a_member(t, s):
     for _ in range(2):
         s.members[2].must(ERASE + "; systemctl start pandod")
         s.check("a replacement")
@@ -114,7 +150,8 @@ def restart_the_other_two(s):
         until("it has caught up", lambda: s.run("pando -o json status")[1].count('"lag":0') == 2)
 
 
-def editing_the_server_lines(t, s):
+@pytest.mark.usefixtures("no_password")
+def test_editing_the_server_lines(t, s):
     """The fourth host takes the place of the first, which has died. Then they change back while all are up."""
     first, *staying = s.members
     first.must(ERASE)
@@ -134,7 +171,8 @@ def editing_the_server_lines(t, s):
     s.check("the change back")
 
 
-def changing_addresses(t, s):
+@pytest.mark.usefixtures("no_password")
+def test_changing_addresses(t, s):
     """A member moves while it is up, and back while it is down."""
     def is_recorded(port):
         until("the address is recorded", lambda: VOTERS[0] + port in s.must("pando members"))
@@ -151,7 +189,8 @@ def changing_addresses(t, s):
     is_recorded(":2888")
 
 
-def reconfiguring(t, s):
+@pytest.mark.usefixtures("no_password")
+def test_reconfiguring(t, s):
     settings = "reconfigEnabled=true\nDigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n"
     s.roll_out(settings)
     list_members(s.spare)
@@ -165,7 +204,8 @@ def reconfiguring(t, s):
     s.spare.must(ERASE)
 
 
-def a_shared_secret(t, s):
+@pytest.mark.usefixtures("no_password")
+def test_a_shared_secret(t, s):
     """It is turned on, replaced while a member is down, and turned off for the certificates."""
     def give(*secrets):
         for host in s.members:
@@ -184,7 +224,7 @@ def a_shared_secret(t, s):
         s.roll_out(settings)
 
 
-def adopting(t, s):
+def test_adopting(t, s):
     def state():
         return s.pids(), [host.must("tail -n +1 /etc/pando/*") for host in s.members]
 
@@ -195,7 +235,7 @@ def adopting(t, s):
     s.profile = SECURED
 
 
-def securing(t, s):
+def test_securing(t, s):
     add_tls, close_ports = blocks("security", "Securing a live ensemble")
     s.thrice(add_tls, "run this again")
     s.must("pando cert issue prod app; pando access grant app all /app; pando access grant app all /etcd\n"
@@ -218,7 +258,7 @@ def securing(t, s):
     s.apps.hand_over()
 
 
-def restoring(t, s):
+def test_restoring(t, s):
     """The adopted directory has no backup key."""
     saved = s.apps.mark()
     s.must("pando backup adopted.backup; pando create /later")
@@ -226,22 +266,3 @@ def restoring(t, s):
     t.eq(s.admin.typed[ASKS_FOR_PASSWORD], 1, "passwords typed")
     s.check("a restore", sessions_end=True, back_to=saved)
     t.ok("later" not in s.must("pando ls /"), "the tree is the backup's")
-
-
-def main():
-    t, work = start(__doc__)
-    with fresh_hosts(work, 4) as (admin, hosts), HandMade(t, admin, hosts) as s:
-        for host in hosts:
-            install(host, "/packages/*.deb")
-        with sudo_without_password(hosts):
-            s.go_through(growing_a_standalone_server)
-            for step in deploying_the_release, upgrading:
-                t.run(f"{step.__name__}, before {t.options.only or 'the rest'}", step, s)
-            s.go_through(replacing_a_member, editing_the_server_lines, changing_addresses, reconfiguring,
-                         a_shared_secret)
-        s.go_through(adopting, securing, restoring)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The Kubernetes procedures of docs/operate/containers.md and the chart's advice, on a real node.
 
 Applications stay attached while each procedure runs as printed, a second time, and with a member down. The cases mostly
@@ -9,28 +8,52 @@ import functools
 import ipaddress
 import logging
 import os
-import pathlib
 import re
 import shutil
 import socket
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs", "container")]
+import pytest
 
-import attached  # noqa: E402
-import image  # noqa: E402
-import kubelet  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-import shared_lock  # noqa: E402
-from chart_cluster import (  # noqa: E402
-    ADMIN, AT_ONCE, CHART, INSTALL, MANAGE, ONE_IS_MISSING, PATIENCE, RELEASE, RESTART, ROLLOUT, SMALL,
-    add_team, advised, commands_in, guide, install, install_secure, is_ready, login, main, members, new_volume,
-    prepare_import, replace_certificate, restore, without_release)
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
+import attached
+import image
+import kubelet
+import pages
+import pandotest
+import shared_lock
+from chart_cluster import (
+    ADMIN,
+    AT_ONCE,
+    CHART,
+    INSTALL,
+    MANAGE,
+    ONE_IS_MISSING,
+    PATIENCE,
+    RELEASE,
+    RESTART,
+    ROLLOUT,
+    SMALL,
+    add_team,
+    advised,
+    commands_in,
+    guide,
+    install,
+    install_secure,
+    is_ready,
+    login,
+    members,
+    new_volume,
+    prepare_import,
+    replace_certificate,
+    restore,
+    run_case,
+    without_release,
+)
+from command import expect
+from machines import until
+from variants import Variant
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 
 def installing(t, k):
@@ -636,5 +659,11 @@ CASES = {case.__name__ + " without a release": functools.partial(without_release
                  leaving_the_service)}
 
 
-if __name__ == "__main__":
-    main(__doc__, CASES)
+OPTIONS = {"case": None}
+# The gate has as many as two cores run at a time.
+IN_THE_GATE = "scaling", "restoring", "changing values", "leaving the service"
+VARIANTS = [Variant(name, *[pytest.mark.gate(stage="hosts")] * (name in IN_THE_GATE), case=name) for name in CASES]
+
+
+def test_case(t, k):
+    run_case(t, k, CASES[t.options.case])

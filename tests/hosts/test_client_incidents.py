@@ -1,23 +1,20 @@
-#!/usr/bin/env python3
 """The incidents that clients cause or suffer; see on_call.py."""
 
 import contextlib
 import json
-import pathlib
 import re
 import signal
 import ssl
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import attached  # noqa: E402
-import command  # noqa: E402
-import on_call  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect  # noqa: E402
-from on_call import OWN_ADDRESS, Procedure, eventually, name_of  # noqa: E402
+import attached
+import command
+import zkwire
+from command import expect
+from on_call import OWN_ADDRESS, Procedure, eventually, name_of
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 
 def consul(s, method, path, data=""):
@@ -32,21 +29,20 @@ def etcdctl(s, *words):
         return program.process.wait(), program.output.text()
 
 
-def a_node_was_deleted(t, s):
-    page = Procedure("A node was deleted or overwritten")
-    for key, down in ("/shop/first", contextlib.nullcontext()), ("/shop/second", s.one_down()):
-        paths = key, "/etcd" + key, "/consul" + key
-        s.must(f"pando create {key} right; pando delete {key}")
-        for value in "right", "wrong":
-            expect(t, etcdctl(s, "put", key, value), 0)
-        for method in "PUT", "DELETE":
-            expect(t, consul(s, method, "/v1/kv" + key, "right"), 0)
-        with down:
-            for path, author in zip(paths, ("CN=admin", "user:shop", "CN=admin")):
-                s.until(page["pando why"].replace("PATH", path), author)
-                expect(t, s.run(page["pando undo"].replace("PATH", "--yes " + path)), 0)
-                again = s.run(page["pando undo"].replace("PATH", path))
-                t.eq(s.run("pando --linearizable get " + path)[1].strip(), "right", f"after a second run, {again}")
+def test_a_role_has_too_many_watches(t, s):
+    def watch(client):
+        return {client.err("add_watch", f"/mail/{n}", 0) for n in range(10)}
+
+    s.must("umask 077; pando team add mail >mail.password; pando access limit mail watches 5")
+    s.must(f"pando -s {name_of(s.members[1])} sync /")
+    with team_client(s) as client:
+        t.eq(watch(client), {0, -1}, "some watches are refused")
+        top, limit = s.finds(f"a client at {OWN_ADDRESS} lacks a watch", "find the role with `pando top`")
+        role = re.search(r"^(\w+) .* 5/5 ", s.must(top + " -n 1"), re.M)[1]
+        s.must(f"PANDO_SERVERS={name_of(s.members[1])} " + limit.replace("ROLE", role).replace("N", "100"))
+        client.close_session()
+    with team_client(s) as client:
+        t.eq(watch(client), {0}, "none is refused")
         s.recovered()
 
 
@@ -65,7 +61,25 @@ def locking(path, timeout):
     return [command.TOOL, "--session", timeout, "lock", path, "--", "sh", "-c", f"echo {path}; exec sleep 600"]
 
 
-def a_client_is_stuck(t, s):
+def test_a_node_was_deleted(t, s):
+    page = Procedure("A node was deleted or overwritten")
+    for key, down in ("/shop/first", contextlib.nullcontext()), ("/shop/second", s.one_down()):
+        paths = key, "/etcd" + key, "/consul" + key
+        s.must(f"pando create {key} right; pando delete {key}")
+        for value in "right", "wrong":
+            expect(t, etcdctl(s, "put", key, value), 0)
+        for method in "PUT", "DELETE":
+            expect(t, consul(s, method, "/v1/kv" + key, "right"), 0)
+        with down:
+            for path, author in zip(paths, ("CN=admin", "user:shop", "CN=admin")):
+                s.until(page["pando why"].replace("PATH", path), author)
+                expect(t, s.run(page["pando undo"].replace("PATH", "--yes " + path)), 0)
+                again = s.run(page["pando undo"].replace("PATH", path))
+                t.eq(s.run("pando --linearizable get " + path)[1].strip(), "right", f"after a second run, {again}")
+        s.recovered()
+
+
+def test_a_client_is_stuck(t, s):
     page = Procedure("A client is stuck with a lock")
 
     def end_session(path):
@@ -101,7 +115,14 @@ def a_client_is_stuck(t, s):
         s.recovered()
 
 
-def a_client_pauses(t, s):
+def team_client(s):
+    context = ssl.create_default_context(cafile=s.apps.target.ca)
+    client = zkwire.Client(zkwire.TlsAddress((name_of(s.members[1]), 2181), context), timeout=90000)
+    client.must("auth", "digest", ("mail:" + s.must("cat mail.password")).encode())
+    return client
+
+
+def test_a_client_pauses(t, s):
     page = Procedure("Sessions expire")
     path = "/shop/paused"
     with attached.Program(s.apps.target, locking(path + "-patient", "60s")) as patient:
@@ -117,31 +138,7 @@ def a_client_pauses(t, s):
         patient.process.wait()
 
 
-def team_client(s):
-    context = ssl.create_default_context(cafile=s.apps.target.ca)
-    client = zkwire.Client(zkwire.TlsAddress((name_of(s.members[1]), 2181), context), timeout=90000)
-    client.must("auth", "digest", ("mail:" + s.must("cat mail.password")).encode())
-    return client
-
-
-def a_role_has_too_many_watches(t, s):
-    def watch(client):
-        return {client.err("add_watch", f"/mail/{n}", 0) for n in range(10)}
-
-    s.must("umask 077; pando team add mail >mail.password; pando access limit mail watches 5")
-    s.must(f"pando -s {name_of(s.members[1])} sync /")
-    with team_client(s) as client:
-        t.eq(watch(client), {0, -1}, "some watches are refused")
-        top, limit = s.finds(f"a client at {OWN_ADDRESS} lacks a watch", "find the role with `pando top`")
-        role = re.search(r"^(\w+) .* 5/5 ", s.must(top + " -n 1"), re.M)[1]
-        s.must(f"PANDO_SERVERS={name_of(s.members[1])} " + limit.replace("ROLE", role).replace("N", "100"))
-        client.close_session()
-    with team_client(s) as client:
-        t.eq(watch(client), {0}, "none is refused")
-        s.recovered()
-
-
-def clients_are_refused(t, s):
+def test_clients_are_refused(t, s):
     page = Procedure("Clients are refused")
     host = s.members[1]
     requests = {"jute.maxbuffer": lambda client: client.must("set", "/large", bytes(1500000)),
@@ -181,7 +178,7 @@ def clients_are_refused(t, s):
     s.must("pando delete -r /large")
 
 
-def a_client_leaks_watches(t, s):
+def test_a_client_leaks_watches(t, s):
     s.change("maxWatchBytesPerConnection=1M")
     with s.client(s.members[1]) as client:
         client.must("set_watches2", 0, persistent=[f"/{n:0900}" for n in range(600)])
@@ -190,7 +187,7 @@ def a_client_leaks_watches(t, s):
     s.change("maxWatchBytesPerConnection=32M")
 
 
-def sessions_and_client_memory_run_out(t, s):
+def test_sessions_and_client_memory_run_out(t, s):
     host = s.members[1]
     s.change("maxSessions=100", "maxReplyBytes=4M", "maxClientBytes=16M", "maxWatchBytesPerConnection=32M")
 
@@ -211,7 +208,7 @@ def sessions_and_client_memory_run_out(t, s):
         s.recovered()
 
 
-def a_keyspace_is_unusable(t, s):
+def test_a_keyspace_is_unusable(t, s):
     page = Procedure("A port is unusable")
 
     def unusable(why):
@@ -252,9 +249,3 @@ def a_keyspace_is_unusable(t, s):
     unusable("overlaps")
     s.waits_for_all(lambda: s.change("consulRoot=/consul"))
     usable()
-
-
-if __name__ == "__main__":
-    on_call.main(__doc__, [a_role_has_too_many_watches, a_node_was_deleted, a_client_is_stuck, a_client_pauses,
-                           clients_are_refused, a_client_leaks_watches, sessions_and_client_memory_run_out,
-                           a_keyspace_is_unusable])

@@ -1,38 +1,60 @@
-#!/usr/bin/env python3
 """The incidents that endanger a whole ensemble; see on_call.py."""
 
 import os
-import pathlib
 import signal
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import on_call  # noqa: E402
-from administrator import blocks  # noqa: E402
-from command import DEGRADED, NO_SERVER, expect  # noqa: E402
-from on_call import DATA, Procedure, name_of, pid_of, systemctl, while_stopped  # noqa: E402
+import on_call
+from administrator import blocks
+from command import DEGRADED, NO_SERVER, expect
+from on_call import DATA, Procedure, name_of, pid_of, systemctl, while_stopped
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 WIPE = f"rm -rf {DATA}/*"
 TIMEOUT_S = 30
 
 
-def the_majority_is_lost(t, s):
-    """One of the lost members has been replaced too early, and the other stays down at first."""
-    page = Procedure("The majority is lost for good")
-    down, survivor, replaced = s.members
-    mark = s.apps.mark()
-    s.must(f"pando -s {name_of(survivor)} sync /")
-    down.must("systemctl stop pandod ssh; " + WIPE)
-    while_stopped(replaced, WIPE)
-    s.until("pando status", "no leader has contacted it", status=NO_SERVER)
-    s.must(page["--from-survivors"])
-    expect(t, s.run(page["--from-survivors"]), 1, "has not lost its majority")
-    s.apps.check("the recovery, with a member down", sessions_end=True, back_to=mark)
-    down.must("systemctl start ssh")
-    s.twice(lambda: s.must(page["--rejoin"]))
-    s.apps.hand_over()
+@pytest.fixture(scope="module")
+def deploy():
+    return lambda site: site.deploy(timeout_s=TIMEOUT_S)
+
+
+@on_call.deploys_its_own(hosts=3)
+def test_the_first_bootstrap_fails(t, s):
+    page = Procedure("An empty member does not start serving")
+    first, second, third = s.members
+    # Nobody is elected before the crash.
+    s.install("electionTimeoutMs=1m")
+    s.until("pando status", page.messages[0], status=NO_SERVER)
+    with s.one_down(quorum=False):
+        expect(t, s.run(page["prod/bootstrap"]), 1, "Nothing was done")
+    systemctl("stop", first, second)
+    third.must(f"touch {DATA}/{page['initialize']}")
+    s.logs(third, page.message("majority of the servers"))
+    while_stopped(third, r"sed -i '/^server\.[12]/s/$/:observer/' /etc/pando/pando.conf; "
+                         "echo bootstrapWaitMs=1h >>/etc/pando/pando.conf")
+    while_stopped(second, f"touch {DATA}/initialize")
+    s.logs(second, page.message("different server.N lines"))
+    s.must(f"prod/hosts/{name_of(third)}/install --force")
+    systemctl("start", first)
+    for host in s.members:
+        s.reports(host, "zk_pando_ensemble_id")
+    for host in s.members:
+        os.kill(pid_of(host), signal.SIGKILL)
+        systemctl("stop", host)
+    second.must(f"{WIPE}; touch {DATA}/initialize")
+    third.must(f"touch {DATA}/initialize")
+    systemctl("start", second, third)
+    s.logs(third, page.message("earlier bootstrap"))
+    systemctl("stop", *s.members)
+    for host in 2 * s.members:
+        host.must(page["--set-aside"])
+    s.change("electionTimeoutMs")
+    s.must(page["prod/bootstrap"])
+    s.open(TIMEOUT_S)
+    s.twice(lambda: s.must(page["prod/bootstrap"]))
 
 
 def restart_clients(t, s, back_to=None):
@@ -59,25 +81,25 @@ def start_second_ensemble(s, page):
         host.must(page["--set-aside"])
 
 
-def empty_members_started_an_ensemble(t, s):
-    page = Procedure("Empty members started a new ensemble")
-    first, second, keeper = s.members
-    start_second_ensemble(s, page)
-    for host in first, second:
-        host.must(f"umount {DATA}")
-    systemctl("start", second, keeper)
-    restart_clients(t, s)
-    s.twice(lambda: systemctl("start", *s.members))
-
+@on_call.deploys_its_own(hosts=1)
+def test_a_single_host_is_corrupt(t, s):
+    page = Procedure("Data is corrupt")
+    (host,) = s.members
+    s.deploy(timeout_s=TIMEOUT_S)
     mark = s.apps.mark()
-    s.must(f"pando -s {name_of(keeper)} sync /")
-    start_second_ensemble(s, page)
-    s.must(page["--from-survivors"])
-    restart_clients(t, s, mark)
-    s.recovered()
+    s.must(f"pando create /value intact-value\n{blocks('backup', 'Take a backup')[0]}")
+    host.must("systemctl stop pandod; LC_ALL=C sed -i s/intact-value/rotten-value/g "
+              f"{DATA}/state.db {DATA}/log/log-*")
+    t.ok(host.run("systemctl start pandod")[0] != 0, "it refuses to start")
+    s.finds("members: ", "check that the server runs")
+    s.logs(host, f"error {DATA}/(log/log-|state.db)")
+    for _ in range(2):
+        expect(t, host.run(f"cp -aT {DATA} /copy; {page['--check-data']} /copy"), 1, "DAMAGED")
+    s.must(*blocks("backup", "Restore"))
+    s.recovered(sessions_end=True, back_to=mark)
 
 
-def a_wiped_server_started_a_tree(t, s):
+def test_a_wiped_server_started_a_tree(t, s):
     page = Procedure("A wiped server started its own tree")
     victim = s.members[2]
 
@@ -123,59 +145,36 @@ def a_wiped_server_started_a_tree(t, s):
     s.recovered()
 
 
-def the_first_bootstrap_fails(t, s):
-    page = Procedure("An empty member does not start serving")
-    first, second, third = s.members
-    # Nobody is elected before the crash.
-    s.install("electionTimeoutMs=1m")
-    s.until("pando status", page.messages[0], status=NO_SERVER)
-    with s.one_down(quorum=False):
-        expect(t, s.run(page["prod/bootstrap"]), 1, "Nothing was done")
-    systemctl("stop", first, second)
-    third.must(f"touch {DATA}/{page['initialize']}")
-    s.logs(third, page.message("majority of the servers"))
-    while_stopped(third, r"sed -i '/^server\.[12]/s/$/:observer/' /etc/pando/pando.conf; "
-                         "echo bootstrapWaitMs=1h >>/etc/pando/pando.conf")
-    while_stopped(second, f"touch {DATA}/initialize")
-    s.logs(second, page.message("different server.N lines"))
-    s.must(f"prod/hosts/{name_of(third)}/install --force")
-    systemctl("start", first)
-    for host in s.members:
-        s.reports(host, "zk_pando_ensemble_id")
-    for host in s.members:
-        os.kill(pid_of(host), signal.SIGKILL)
-        systemctl("stop", host)
-    second.must(f"{WIPE}; touch {DATA}/initialize")
-    third.must(f"touch {DATA}/initialize")
-    systemctl("start", second, third)
-    s.logs(third, page.message("earlier bootstrap"))
-    systemctl("stop", *s.members)
-    for host in 2 * s.members:
-        host.must(page["--set-aside"])
-    s.change("electionTimeoutMs")
-    s.must(page["prod/bootstrap"])
-    s.open(TIMEOUT_S)
-    s.twice(lambda: s.must(page["prod/bootstrap"]))
-
-
-def a_single_host_is_corrupt(t, s):
-    page = Procedure("Data is corrupt")
-    (host,) = s.members
-    s.deploy(timeout_s=TIMEOUT_S)
+def test_the_majority_is_lost(t, s):
+    """One of the lost members has been replaced too early, and the other stays down at first."""
+    page = Procedure("The majority is lost for good")
+    down, survivor, replaced = s.members
     mark = s.apps.mark()
-    s.must(f"pando create /value intact-value\n{blocks('backup', 'Take a backup')[0]}")
-    host.must("systemctl stop pandod; LC_ALL=C sed -i s/intact-value/rotten-value/g "
-              f"{DATA}/state.db {DATA}/log/log-*")
-    t.ok(host.run("systemctl start pandod")[0] != 0, "it refuses to start")
-    s.finds("members: ", "check that the server runs")
-    s.logs(host, f"error {DATA}/(log/log-|state.db)")
-    for _ in range(2):
-        expect(t, host.run(f"cp -aT {DATA} /copy; {page['--check-data']} /copy"), 1, "DAMAGED")
-    s.must(*blocks("backup", "Restore"))
-    s.recovered(sessions_end=True, back_to=mark)
+    s.must(f"pando -s {name_of(survivor)} sync /")
+    down.must("systemctl stop pandod ssh; " + WIPE)
+    while_stopped(replaced, WIPE)
+    s.until("pando status", "no leader has contacted it", status=NO_SERVER)
+    s.must(page["--from-survivors"])
+    expect(t, s.run(page["--from-survivors"]), 1, "has not lost its majority")
+    s.apps.check("the recovery, with a member down", sessions_end=True, back_to=mark)
+    down.must("systemctl start ssh")
+    s.twice(lambda: s.must(page["--rejoin"]))
+    s.apps.hand_over()
 
 
-if __name__ == "__main__":
-    on_call.main(__doc__, [a_wiped_server_started_a_tree, the_majority_is_lost, empty_members_started_an_ensemble],
-                 lambda site: site.deploy(timeout_s=TIMEOUT_S),
-                 alone=[(the_first_bootstrap_fails, 3), (a_single_host_is_corrupt, 1)])
+def test_empty_members_started_an_ensemble(t, s):
+    page = Procedure("Empty members started a new ensemble")
+    first, second, keeper = s.members
+    start_second_ensemble(s, page)
+    for host in first, second:
+        host.must(f"umount {DATA}")
+    systemctl("start", second, keeper)
+    restart_clients(t, s)
+    s.twice(lambda: systemctl("start", *s.members))
+
+    mark = s.apps.mark()
+    s.must(f"pando -s {name_of(keeper)} sync /")
+    start_second_ensemble(s, page)
+    s.must(page["--from-survivors"])
+    restart_clients(t, s, mark)
+    s.recovered()

@@ -1,26 +1,36 @@
-#!/usr/bin/env python3
 """Upgrades, settings, monitoring and changes of members: with a member down, as printed, and a second time.
 
 Applications stay attached. The ensemble and its setup directory come from the last release."""
 
 import json
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import debian  # noqa: E402
-import machines  # noqa: E402
-import pages  # noqa: E402
-import shared_lock  # noqa: E402
-from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, complaints, drop_in, fresh_hosts  # noqa: E402
-from administrator import give_packages, home, in_sync, install, start, sudo_without_password  # noqa: E402
-from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble  # noqa: E402
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
-from programs import Service  # noqa: E402
+import debian
+import machines
+import pages
+import shared_lock
+from administrator import (
+    RELEASE,
+    RELEASE_COMMIT,
+    USER,
+    blocks,
+    complaints,
+    drop_in,
+    fresh_hosts,
+    give_packages,
+    home,
+    in_sync,
+    install,
+    sudo_without_password,
+)
+from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble
+from command import expect
+from machines import until
+from programs import Service
+
+pytestmark = [pytest.mark.hosts, pytest.mark.gate(stage="hosts"), pytest.mark.needs("no instruments")]
 
 # From that release's guide.
 RELEASED_SETUP = f"""sudo apt-get install -y --allow-downgrades ./*.deb
@@ -38,7 +48,21 @@ for team in shop billing search mail; do [ -s $team.password ] || pando team add
 pando access close"""
 
 
-def upgrading(t, s):
+@pytest.fixture(scope="module")
+def s(t, work):
+    machines.need("prometheus")
+    with fresh_hosts(work, 4) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
+        give_packages(admin, debian.released_packages(RELEASE_COMMIT))
+        with sudo_without_password(hosts):
+            admin.must(RELEASED_SETUP, USER)
+        in_sync(admin)
+        s.must(RELEASED_SECURITY)
+        s.attach()
+        yield s
+
+
+@pytest.mark.first
+def test_upgrading(t, s):
     with shared_lock.shared(t, s.apps.target) as check_lock:
         upgrade_and_back(t, s, check_lock)
 
@@ -73,7 +97,7 @@ def upgrade_and_back(t, s, check_lock):
     check_lock("the upgrade without entryLevel")
 
 
-def restarting(t, s):
+def test_restarting(t, s):
     with s.one_down():
         expect(t, s.run("prod/install --restart"), 1, "needs a restart", "Not finished")
     for _ in range(2):
@@ -83,14 +107,14 @@ def restarting(t, s):
         s.check("a rolling restart")
 
 
-def the_first_day_again(t, s):
+def test_the_first_day_again(t, s):
     s.thrice(*blocks("deploying", "Three members with systemd"), "exists already")
     s.thrice(blocks("security", "Security")[0] + "set +e\n" + blocks("security", "Kafka")[0], "CN=kafka")
     s.must("pando --cert kafka.pem --key kafka.pem create /kafka/brokers")
     t.eq([host.must("find /var/lib/pando -name initialize") for host in s.members], [""] * 3, "files that bootstrap")
 
 
-def changing_settings(t, s):
+def test_changing_settings(t, s):
     """A monitoring port, a preferred leader, and the audit log in a directory outside the sandbox."""
     s.configure(blocks("monitoring", "Open a port", "ini")[0] + "audit.dir=/srv/audit")
     s.must(f"echo leaderPriority=1 >>prod/hosts/{VOTERS[1]}/pando.conf; pando setup prod")
@@ -107,7 +131,7 @@ def changing_settings(t, s):
     s.doctor_is_content()
 
 
-def monitoring(t, s):
+def test_monitoring(t, s):
     def query(expression):
         status, text = s.run(f"curl -fs 127.0.0.1:9090/api/v1/query --data-urlencode 'query={expression}'")
         return sorted(one["metric"].get("instance", "").split(":")[0]
@@ -126,7 +150,7 @@ def monitoring(t, s):
             expect(t, s.run("pando doctor"), 11, VOTERS[0])
 
 
-def changing_members(t, s):
+def test_changing_members(t, s):
     """With the commands of that release's guide."""
     s.thrice("pando setup prod zoo4.example.net; prod/install *.deb\n"
              "pando members --add server.4=zoo4.example.net:2888:3888", "zoo4: pandod has started")
@@ -141,7 +165,7 @@ def changing_members(t, s):
     s.has_voters(1, 2, 3)
 
 
-def replacing_a_member(t, s):
+def test_replacing_a_member(t, s):
     """With a second member down there is no quorum, and the empty one must not make one."""
     (replace,) = blocks("membership", "Replace a member")
     s.members[2].must("apt-get purge -y pando-server; rm -r /etc/pando /var/lib/pando /srv/audit/*")
@@ -157,7 +181,7 @@ def replacing_a_member(t, s):
     s.doctor_is_content()
 
 
-def moving_to_another_address(t, s):
+def test_moving_to_another_address(t, s):
     """There and back. /etc/hosts stands for the DNS."""
     def move(old, new):
         machines.call("ip", "-n", "zoo1", "address", "delete", old + "/24", "dev", "eth0")
@@ -170,23 +194,3 @@ def moving_to_another_address(t, s):
         with s.one_down():
             move(old, new)
         s.check("a move to " + new)
-
-
-def main():
-    t, work = start(__doc__)
-    machines.need("prometheus")
-    with fresh_hosts(work, 4) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
-        give_packages(admin, debian.released_packages(RELEASE_COMMIT))
-        with sudo_without_password(hosts):
-            admin.must(RELEASED_SETUP, USER)
-        in_sync(admin)
-        s.must(RELEASED_SECURITY)
-        s.attach()
-        t.run(f"upgrading, before {t.options.only or 'the rest'}", upgrading, s)
-        s.go_through(restarting, the_first_day_again, changing_settings, monitoring, changing_members,
-                     replacing_a_member, moving_to_another_address)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

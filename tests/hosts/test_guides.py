@@ -1,25 +1,65 @@
-#!/usr/bin/env python3
 """The guides' own blocks, run by an administrator with ssh and sudo on three Debian hosts, from the packages."""
 
-import pathlib
 import shlex
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import pages  # noqa: E402
-from administrator import (SECURED, USER, blocks, complaints, fresh_hosts, home, in_sync, install,  # noqa: E402
-                           set_sudo, start, sudo_without_password)
-from attached_site import VOTERS, AttachedEnsemble, printed_commands  # noqa: E402
-from command import expect  # noqa: E402
-from machines import ASKS_FOR_PASSWORD, call, until  # noqa: E402
+import pages
+from administrator import (
+    SECURED,
+    USER,
+    blocks,
+    complaints,
+    fresh_hosts,
+    home,
+    in_sync,
+    install,
+    set_sudo,
+    sudo_without_password,
+)
+from attached_site import VOTERS, AttachedEnsemble, printed_commands
+from command import expect
+from machines import ASKS_FOR_PASSWORD, call, until
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 CONF = "/etc/pando/pando.conf"
 SERVERS = ",".join(name + ":2181" for name in VOTERS)
 
 
-def setting_up(t, admin, members):
+@pytest.fixture(scope="module")
+def all_hosts(work):
+    with fresh_hosts(work, 4) as admin_and_hosts:
+        yield admin_and_hosts
+
+
+@pytest.fixture(scope="module")
+def admin(all_hosts):
+    return all_hosts[0]
+
+
+@pytest.fixture(scope="module")
+def hosts(all_hosts):
+    return all_hosts[1]
+
+
+@pytest.fixture(scope="module")
+def members(hosts):
+    return hosts[:3]
+
+
+@pytest.fixture(scope="module")
+def host(members):
+    return members[0]
+
+
+@pytest.fixture(scope="module")
+def given_login(admin, members):
+    giving_the_login(admin, members)
+
+
+@pytest.mark.first
+def test_setting_up(t, admin, members):
     """logind's delay is 0 on the first host, which stands for a pause between two logins, as for a touch of a key."""
     (script,) = blocks("deploying", "Three members with systemd")
     members[0].write("/etc/systemd/logind.conf.d/delay.conf", "[Login]\nUserStopDelaySec=0\n")
@@ -42,7 +82,8 @@ def setting_up(t, admin, members):
     t.ok(admin.run(f"pando -s {SERVERS} --timeout 2s ls /", USER)[0] != 0, "a client without TLS is refused")
 
 
-def other_kinds_of_sudo(t, admin, members):
+@pytest.mark.usefixtures("given_login")
+def test_other_kinds_of_sudo(t, admin, members):
     def passwords_for_an_install():
         logins = [host.must("journalctl -q -u ssh").count("Accepted") for host in members]
         t.eq(expect(t, admin.run("prod/install", USER, reply="n"), 0).count("up to date"), 3, "hosts")
@@ -58,44 +99,8 @@ def other_kinds_of_sudo(t, admin, members):
     members[2].must("rm /etc/sudoers.d/tty")
 
 
-def rebooting(t, admin, members):
-    admin.must(SECURED + "pando create /rebooted yes", USER)
-    for host in members:
-        host.reboot()
-    in_sync(admin)
-    t.eq(admin.must(SECURED + "pando --linearizable get /rebooted", USER), "yes", "the tree")
-
-
-def purging(t, host):
-    settings = host.must(f"cat {CONF}")
-    host.must("apt-get remove -y pando-server")
-    t.eq(host.show("MainPID"), "0", "the server has stopped")
-    host.must("apt-get install -y /packages/*.deb")
-    t.eq(host.must(f"cat {CONF}"), settings, "a removal keeps the settings")
-    expect(t, host.run("apt-get purge -y pando-server"), 0, "Keeping pando's data")
-    t.eq(host.must("find /etc /usr -name 'pandod.service*' -o -name pandod -o -name pando.conf"), "", "leftovers")
-    t.eq(host.must("find /etc /var/lib -name state.db -o -name backup.key").split(),
-         ["/etc/pando/backup.key", "/var/lib/pando/state.db"], "what is kept")
-
-
-def recipe(text):
-    return pages.block("docs/use/recipes.md", text).replace(
-        "a.example.com:2181,b.example.com:2181,c.example.com:2181", SERVERS)
-
-
-def install_script(host, path, text):
-    host.write(path, f"#!/bin/sh\n{text}\n")
-    host.must(f"chmod +x {path}")
-
-
-def giving_the_login(admin, members):
-    admin.must(SECURED + "pando team add app >app.password", USER)
-    for host in members:
-        admin.must(f"scp prod/ca.crt app.password {host.name}:", USER)
-        host.must("sudo useradd -m app\n" + recipe("sudo install"), USER)
-
-
-def the_cron_job(t, members):
+@pytest.mark.usefixtures("given_login")
+def test_the_cron_job(t, members):
     def having(path):
         return [host for host in members if host.run(f"test -s /home/app/{path}")[0] == 0]
 
@@ -115,7 +120,8 @@ def the_cron_job(t, members):
     until("the winner's output is mailed", lambda: winner in having("mail"))
 
 
-def the_service_with_standbys(t, admin, members):
+@pytest.mark.usefixtures("given_login")
+def test_the_service_with_standbys(t, admin, members):
     first, second, third = members
     for count, host in enumerate(members, 1):
         install_script(host, "/opt/app/scheduler",
@@ -137,7 +143,34 @@ def the_service_with_standbys(t, admin, members):
         t.eq((host.show("Result", "scheduler"), host.show("NRestarts", "scheduler")), ("success", "0"), "a stop")
 
 
-def adding_a_member_from_source(t, admin, hosts):
+def recipe(text):
+    return pages.block("docs/use/recipes.md", text).replace(
+        "a.example.com:2181,b.example.com:2181,c.example.com:2181", SERVERS)
+
+
+def install_script(host, path, text):
+    host.write(path, f"#!/bin/sh\n{text}\n")
+    host.must(f"chmod +x {path}")
+
+
+def giving_the_login(admin, members):
+    admin.must(SECURED + "pando team add app >app.password", USER)
+    for host in members:
+        admin.must(f"scp prod/ca.crt app.password {host.name}:", USER)
+        host.must("sudo useradd -m app\n" + recipe("sudo install"), USER)
+
+
+@pytest.mark.usefixtures("given_login")
+def test_rebooting(t, admin, members):
+    admin.must(SECURED + "pando create /rebooted yes", USER)
+    for host in members:
+        host.reboot()
+    in_sync(admin)
+    t.eq(admin.must(SECURED + "pando --linearizable get /rebooted", USER), "yes", "the tree")
+
+
+@pytest.mark.usefixtures("given_login")
+def test_adding_a_member_from_source(t, admin, hosts):
     """Without optimisation, which would take most of the time."""
     (from_source,) = blocks("deploying", "Installing from source")
     with AttachedEnsemble(t, admin, hosts) as s:
@@ -154,19 +187,14 @@ def adding_a_member_from_source(t, admin, hosts):
         s.doctor_is_content()
 
 
-def main():
-    t, work = start(__doc__)
-    with fresh_hosts(work, 4) as (admin, hosts):
-        members = hosts[:3]
-        t.run(f"setting_up, before {t.options.only or 'the rest'}", setting_up, admin, members)
-        giving_the_login(admin, members)
-        for case, *arguments in ((other_kinds_of_sudo, admin, members), (the_cron_job, members),
-                                 (the_service_with_standbys, admin, members),
-                                 (rebooting, admin, members), (adding_a_member_from_source, admin, hosts),
-                                 (purging, members[0])):
-            t.run(case.__name__, case, *arguments)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.usefixtures("given_login")
+def test_purging(t, host):
+    settings = host.must(f"cat {CONF}")
+    host.must("apt-get remove -y pando-server")
+    t.eq(host.show("MainPID"), "0", "the server has stopped")
+    host.must("apt-get install -y /packages/*.deb")
+    t.eq(host.must(f"cat {CONF}"), settings, "a removal keeps the settings")
+    expect(t, host.run("apt-get purge -y pando-server"), 0, "Keeping pando's data")
+    t.eq(host.must("find /etc /usr -name 'pandod.service*' -o -name pandod -o -name pando.conf"), "", "leftovers")
+    t.eq(host.must("find /etc /var/lib -name state.db -o -name backup.key").split(),
+         ["/etc/pando/backup.key", "/var/lib/pando/state.db"], "what is kept")

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Builds the image from its Containerfile with podman, and runs the blocks of docs/operate/containers.md.
 
 Applications stay attached. The base image comes from debootstrap, so no registry is needed."""
@@ -8,20 +7,24 @@ import pathlib
 import re
 import shlex
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import attached  # noqa: E402
-import debian  # noqa: E402
-import exits  # noqa: E402
-import machines  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-import wires  # noqa: E402
-from command import TOOL, expect, pando  # noqa: E402
-from machines import call, until  # noqa: E402
+import attached
+import debian
+import exits
+import machines
+import pages
+import pandotest
+import wires
+from command import TOOL, expect, pando
+from machines import call, until
+
+OPTIONS = {
+    "buildtype": None,  # meson's; plain is the fastest to compile
+    "archive": None,  # load the image from this file, or else save it there
+}
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 GUIDE = "docs/operate/containers.md"
 BUILD, RUN, STATUS = pages.block(GUIDE, "podman build").splitlines()
@@ -76,7 +79,7 @@ def start(t, command, name):
 
 
 def build(options):
-    if options.archive and options.archive.exists():
+    if options.archive and os.path.exists(options.archive):
         call("podman", "load", "-qi", options.archive)
         return
     call("sh", "-c", 'tar -cC "$0" --exclude=*.deb . | podman import -q - base', debian.minimal_root())
@@ -88,7 +91,36 @@ def build(options):
         call("podman", "save", "-qo", options.archive, IMAGE)
 
 
-def the_first_steps(t):
+@pytest.fixture(scope="module")
+def podman(t):
+    machines.need("podman", "crun", "debootstrap", "ip")
+    attached.need()
+    work = machines.isolate(network=False)
+    for variable, text in (("CONTAINERS_CONF", SETTINGS), ("CONTAINERS_STORAGE_CONF", STORAGE)):
+        (work / variable).write_text(text.format(work=work))
+        os.environ[variable] = str(work / variable)
+    build(t.options)
+    for directory in ("/run", "/var/lib"):  # the network's state
+        call("mount", "-t", "tmpfs", "state", directory)
+    wires.enter()
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        del os.environ[name]
+    (work / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{ip} zoo{n}\n" for n, ip in ADDRESSES.items()))
+    call("mount", "--bind", work / "hosts", "/etc/hosts")
+    os.chdir(work)
+    yield
+    statuses = run("podman events --stream=false --filter event=died --format '{{.ContainerExitCode}}'")[1].split()
+    assert statuses, "podman has recorded no exit"
+    exits.supervised("a container", map(int, statuses))
+
+
+@pytest.fixture(autouse=True)
+def no_containers_stay(podman):
+    yield
+    run("podman rm -af -t 0; podman volume rm -a")
+
+
+def test_the_first_steps(t):
     start(t, RUN, "pando")
     expect(t, run(STATUS), 0, "standalone")
     expect(t, run("podman exec pando id -u"), 0, "1000")
@@ -135,7 +167,7 @@ def wait_for_all(*options):
     until("all are in sync", lambda: pando(*options, "status", "--strict")[0] == 0)
 
 
-def replacing_zookeeper(t):
+def test_replacing_zookeeper(t):
     def start_member(n):
         expect(t, run(variables(n) + member(n, "-d -e PANDO_CFG_DB_AUTOCREATE=false")), 0)
 
@@ -179,7 +211,7 @@ def follow_the_entry_points_advice(t):
     expect(t, run("podman exec zoo3 pando --ca /run/secrets/ca.pem -s zoo3:2281 status"), 0)
 
 
-def an_ensemble(t):
+def test_an_ensemble(t):
     for words in "init pki", "issue pki admin", "issue pki server --member zoo1,zoo2,zoo3":
         expect(t, pando("cert", *words.split()), 0)
     expect(t, run("""mkdir secrets; cd secrets; echo tulip >password; cp ../pki/ca.crt ca.pem
@@ -200,38 +232,3 @@ def an_ensemble(t):
             applications.check(f"a new container for zoo{n}")
         expect(t, run("curl -fsS --noproxy '*' --cacert pki/ca.crt https://zoo1:8443/readyz"), 0)
         applications.hand_over()
-
-
-def add_options(parser):
-    parser.add_argument("--buildtype", help="meson's; plain is the fastest to compile")
-    parser.add_argument("--archive", type=pathlib.Path, help="load the image from this file, or else save it there")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
-    machines.need("podman", "crun", "debootstrap", "ip")
-    attached.need()
-    work = machines.isolate(network=False)
-    for variable, text in (("CONTAINERS_CONF", SETTINGS), ("CONTAINERS_STORAGE_CONF", STORAGE)):
-        (work / variable).write_text(text.format(work=work))
-        os.environ[variable] = str(work / variable)
-    build(t.options)
-    for directory in ("/run", "/var/lib"):  # the network's state
-        call("mount", "-t", "tmpfs", "state", directory)
-    wires.enter()
-    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
-        del os.environ[name]
-    (work / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{ip} zoo{n}\n" for n, ip in ADDRESSES.items()))
-    call("mount", "--bind", work / "hosts", "/etc/hosts")
-    os.chdir(work)
-    for case in (the_first_steps, replacing_zookeeper, an_ensemble):
-        t.run(case.__name__, case)
-        run("podman rm -af -t 0; podman volume rm -a")
-    statuses = run("podman events --stream=false --filter event=died --format '{{.ContainerExitCode}}'")[1].split()
-    assert statuses, "podman has recorded no exit"
-    exits.supervised("a container", map(int, statuses))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

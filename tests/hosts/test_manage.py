@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The chart's script manage when the first try fails: a wrong argument, a closed terminal, a kill after any step, and
 a cluster in which somebody else has a say. Each case has a real node of its own."""
 
@@ -12,21 +11,35 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import termios
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs", "container")]
+import pytest
 
-import image  # noqa: E402
-import kubelet  # noqa: E402
-import pages  # noqa: E402
-from chart_cluster import (  # noqa: E402
-    ADMIN, AT_ONCE, CHART, INSTALL, MANAGE, PATIENCE, RELEASED_CHART, RESTART, ROLLOUT, commands_in, guide, install,
-    main, prepare_import, restore)
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
+import image
+import kubelet
+import pages
+from chart_cluster import (
+    ADMIN,
+    AT_ONCE,
+    CHART,
+    INSTALL,
+    MANAGE,
+    PATIENCE,
+    RESTART,
+    ROLLOUT,
+    commands_in,
+    guide,
+    install,
+    prepare_import,
+    restore,
+    run_case,
+)
+from command import expect
+from machines import until
+from variants import Variant
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 # A restored ensemble waits for as long as a session may last.
 NEW = INSTALL.strip() + ",bootstrap=true,settings.maxSessionTimeout=10000"
@@ -237,14 +250,19 @@ def second_import(t, k):
 
 
 def released_ensemble(t, k):
-    k.must(INSTALL.replace(CHART, "released/" + RELEASED_CHART).strip() + ",members=1,settings.backupDir=/data/backups")
+    k.must(INSTALL.replace(CHART, "released/" + CHART).strip() + ",members=1,settings.backupDir=/data/backups")
     k.eventually("kubectl exec pando-0 -- touch /data/initialize")
     k.eventually(guide("manage backup"))
     expect(t, k.shell(guide("manage backup")), 0, "old, and lacks the writes since")
     t.ok(re.match("This also changes pando's version from 0", k.must("change " + RESTART)), "it says so first")
 
 
-if __name__ == "__main__":
-    main(__doc__, {case.__name__.replace("_", " "): case for case in (
-        interrupted_restores, values, others_have_a_say, second_import, revoking, second_install, released_ensemble,
-        dead_node)})
+CASES = {case.__name__.replace("_", " "): case for case in (
+    interrupted_restores, values, others_have_a_say, second_import, revoking, second_install, released_ensemble,
+    dead_node)}
+OPTIONS = {"case": None}
+VARIANTS = [Variant(name, case=name) for name in CASES]
+
+
+def test_case(t, k):
+    run_case(t, k, CASES[t.options.case])

@@ -1,25 +1,23 @@
-#!/usr/bin/env python3
 """The incidents in which one member fails; see on_call.py."""
 
 import os
-import pathlib
 import re
 import signal
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import datadir  # noqa: E402
-import on_call  # noqa: E402
-from administrator import USER  # noqa: E402
-from command import DEGRADED, NO_SERVER, expect  # noqa: E402
-from faulty_memory import flip  # noqa: E402
-from on_call import DATA, Procedure, disk_fault, eventually, name_of, pid_of, systemctl, while_stopped  # noqa: E402
+import datadir
+import on_call
+from administrator import USER
+from command import DEGRADED, NO_SERVER, expect
+from faulty_memory import flip
+from on_call import DATA, Procedure, disk_fault, eventually, name_of, pid_of, systemctl, while_stopped
+
+pytestmark = [pytest.mark.hosts, pytest.mark.gate(stage="hosts"), pytest.mark.needs("no instruments")]
 
 
-def a_member_is_down(t, s):
+def test_a_member_is_down(t, s):
     page = Procedure("A member is down")
     _, leader, victim = s.members
     s.lead(leader)
@@ -45,7 +43,7 @@ def a_member_is_down(t, s):
     s.works_thrice(cause, steps, quorum=False)
 
 
-def no_quorum(t, s):
+def test_no_quorum(t, s):
     page = Procedure("No quorum")
     first, survivor, third = s.members
     path = s.must(f"pando -s {name_of(survivor)} create -s /shop/setting kept")
@@ -71,7 +69,7 @@ def no_quorum(t, s):
     s.recovered()
 
 
-def a_member_has_fallen_behind(t, s):
+def test_a_member_has_fallen_behind(t, s):
     page = Procedure("A member has fallen behind")
     _, leader, victim = s.members
 
@@ -96,36 +94,7 @@ def a_member_has_fallen_behind(t, s):
     s.recovered()
 
 
-def a_member_never_catches_up(t, s):
-    page = Procedure("A member never catches up")
-    _, leader, victim = s.members
-
-    def miss_writes():
-        s.lead(leader)
-        with s.cut_off(victim), s.client(leader) as client:
-            s.reports(leader, "zk_pando_member_3_state_code", lambda code: code == 2)
-            for _ in range(3):
-                datadir.pour(client, 16, 500000, window=4)
-                s.reports(leader, "zk_pando_state_index", lambda flushed: flushed >= client.zxid)
-
-    s.must("pando create /big")
-    s.change("logRetainBytes=0")
-    with on_call.narrow_link(victim, "200kbit"):
-        miss_writes()
-        s.finds("server 3 is catching up", "start that server, or wait for it")
-        s.alerts("PandoMemberLagging")
-    s.recovered()
-    miss_writes()
-    s.logs(victim, page.message("recycles"))
-    s.recovered()
-    s.waits_for_all(lambda: s.change(page["logRetainBytes"] + "=64M"))
-    miss_writes()
-    s.until("pando status --strict")
-    t.ok("installed a snapshot" not in s.log(victim), "it catches up from the log")
-    s.recovered()
-
-
-def a_member_has_diverged(t, s):
+def test_a_member_has_diverged(t, s):
     page = Procedure("A member has diverged")
     _, leader, victim = s.members
 
@@ -149,7 +118,7 @@ def a_member_has_diverged(t, s):
     victim.must(f"test -s {page['aside-1']}/state.db; rm -r {DATA}/aside-*")
 
 
-def reading_quarantined_data(t, s):
+def test_reading_quarantined_data(t, s):
     page = Procedure("Read the history of quarantined data")
     host = s.members[2]
     s.must(f"export PANDO_SERVERS={name_of(host)}; pando create -p /app/config; pando delete /app/config")
@@ -166,15 +135,7 @@ def reading_quarantined_data(t, s):
     host.must(f"rm -r {DATA}/aside-*")
 
 
-def checkpoint(host):
-    """Moves the rows in the state file's WAL into the file itself. The host has no sqlite3."""
-    host.must(f"cp -p {DATA}/state.db* /opt")
-    with datadir.database(host.root / "opt/state.db"):
-        pass
-    host.must(f"rm {DATA}/state.db*; mv /opt/state.db {DATA}")
-
-
-def data_is_corrupt(t, s):
+def test_data_is_corrupt(t, s):
     page = Procedure("Data is corrupt")
     victim = s.members[2]
 
@@ -214,7 +175,15 @@ def data_is_corrupt(t, s):
     s.recovered()
 
 
-def a_volume_is_not_mounted(t, s):
+def checkpoint(host):
+    """Moves the rows in the state file's WAL into the file itself. The host has no sqlite3."""
+    host.must(f"cp -p {DATA}/state.db* /opt")
+    with datadir.database(host.root / "opt/state.db"):
+        pass
+    host.must(f"rm {DATA}/state.db*; mv /opt/state.db {DATA}")
+
+
+def test_a_volume_is_not_mounted(t, s):
     page = Procedure("An empty member does not start serving")
     first, second, victim = s.members
     systemctl("stop", first, second)
@@ -230,7 +199,7 @@ def a_volume_is_not_mounted(t, s):
     s.twice(lambda: systemctl("start", *s.members))
 
 
-def a_clock_is_wrong(t, s):
+def test_a_clock_is_wrong(t, s):
     page = Procedure("A clock is wrong")
     _, leader, victim = s.members
 
@@ -249,7 +218,56 @@ def a_clock_is_wrong(t, s):
     s.works_thrice(cause, lambda: on_call.shift_clock(victim, 0))
 
 
-def members_stall(t, s):
+def test_the_peer_port_is_unusable(t, s):
+    page = Procedure("A port is unusable")
+    victim = s.members[2]
+
+    def cause():
+        while_stopped(victim, "sed -i /^quorumListenOnAllIPs/d /etc/pando/pando.conf")
+        s.finds("Peer port unusable", 'see "A port is unusable"')
+
+    def steps():
+        s.edit(page["quorumListenOnAllIPs"], host=victim)
+        s.must(f"pando setup prod && prod/hosts/{name_of(victim)}/install")
+
+    s.works_thrice(cause, steps, quorum=False)
+    cause()
+    while_stopped(victim, f"sed -i s/^127.0.1.1/192.0.2.3/ {page['/etc/hosts']}")
+    s.gone()
+    steps()
+    s.recovered()
+
+
+def test_a_member_never_catches_up(t, s):
+    page = Procedure("A member never catches up")
+    _, leader, victim = s.members
+
+    def miss_writes():
+        s.lead(leader)
+        with s.cut_off(victim), s.client(leader) as client:
+            s.reports(leader, "zk_pando_member_3_state_code", lambda code: code == 2)
+            for _ in range(3):
+                datadir.pour(client, 16, 500000, window=4)
+                s.reports(leader, "zk_pando_state_index", lambda flushed: flushed >= client.zxid)
+
+    s.must("pando create /big")
+    s.change("logRetainBytes=0")
+    with on_call.narrow_link(victim, "200kbit"):
+        miss_writes()
+        s.finds("server 3 is catching up", "start that server, or wait for it")
+        s.alerts("PandoMemberLagging")
+    s.recovered()
+    miss_writes()
+    s.logs(victim, page.message("recycles"))
+    s.recovered()
+    s.waits_for_all(lambda: s.change(page["logRetainBytes"] + "=64M"))
+    miss_writes()
+    s.until("pando status --strict")
+    t.ok("installed a snapshot" not in s.log(victim), "it catches up from the log")
+    s.recovered()
+
+
+def test_members_stall(t, s):
     page = Procedure("Sessions expire")
 
     def stall_leader(wait):
@@ -272,29 +290,3 @@ def members_stall(t, s):
     s.recovered()
     t.eq(s.metric(s.members[0], page["zk_pando_elections"]), before, "elections after a pause of the leader")
     s.change("electionTimeoutMs")
-
-
-def the_peer_port_is_unusable(t, s):
-    page = Procedure("A port is unusable")
-    victim = s.members[2]
-
-    def cause():
-        while_stopped(victim, "sed -i /^quorumListenOnAllIPs/d /etc/pando/pando.conf")
-        s.finds("Peer port unusable", 'see "A port is unusable"')
-
-    def steps():
-        s.edit(page["quorumListenOnAllIPs"], host=victim)
-        s.must(f"pando setup prod && prod/hosts/{name_of(victim)}/install")
-
-    s.works_thrice(cause, steps, quorum=False)
-    cause()
-    while_stopped(victim, f"sed -i s/^127.0.1.1/192.0.2.3/ {page['/etc/hosts']}")
-    s.gone()
-    steps()
-    s.recovered()
-
-
-if __name__ == "__main__":
-    on_call.main(__doc__, [a_member_is_down, no_quorum, a_member_has_fallen_behind, a_member_has_diverged,
-                           reading_quarantined_data, data_is_corrupt, a_volume_is_not_mounted, a_clock_is_wrong,
-                           the_peer_port_is_unusable, a_member_never_catches_up, members_stall])

@@ -1,16 +1,14 @@
-#!/usr/bin/env python3
 """Edits the list of members and installs it, on hosts that nobody has prepared, with applications attached."""
 
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-from administrator import USER, blocks, fresh_hosts, in_sync, start  # noqa: E402
-from attached_site import APPLY, VOTERS, AttachedEnsemble  # noqa: E402
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
+from administrator import USER, blocks, fresh_hosts, in_sync
+from attached_site import APPLY, VOTERS, AttachedEnsemble
+from command import expect
+from machines import until
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 FOURTH = "zoo4.example.net"
 ERASE = "systemctl disable --now pandod; rm -rf /etc/pando/* /etc/pando/.installed* /var/lib/pando/*"
@@ -25,7 +23,14 @@ def line(number, host, role=""):
     return f"server.{number}={host}:2888:3888{role}"
 
 
-def the_first_day(t, s):
+@pytest.fixture(scope="module")
+def s(t, work):
+    with fresh_hosts(work, 4) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
+        yield s
+
+
+@pytest.mark.first
+def test_the_first_day(t, s):
     """A name is mistyped."""
     s.admin.must(f"{SYMBOLS}\npando setup prod --etcd {VOTERS[0]} {VOTERS[1]} zoo3.exampel.net", USER)
     expect(t, s.run("prod/install *.deb"), 1, "Not finished: zoo3.exampel.net.")
@@ -41,7 +46,7 @@ def the_first_day(t, s):
     s.doctor_is_content()
 
 
-def adding_and_removing(t, s):
+def test_adding_and_removing(t, s):
     (add,), (remove,) = blocks("membership", "Add a member"), blocks("membership", "Remove a member")
     s.thrice(add, f"server 4: {FOURTH} votes", "Not finished: " + VOTERS[0])
     s.has_voters(1, 2, 3, 4)
@@ -57,7 +62,7 @@ def adding_and_removing(t, s):
     s.doctor_is_content()
 
 
-def changes_that_would_cost_the_quorum(t, s):
+def test_changes_that_would_cost_the_quorum(t, s):
     with s.one_down():
         for edit in "server.2", line(2, FOURTH):
             s.configure(edit)
@@ -68,7 +73,7 @@ def changes_that_would_cost_the_quorum(t, s):
     s.has_voters(1, 2, 3)
 
 
-def a_list_that_has_changed_otherwise(t, s):
+def test_a_list_that_has_changed_otherwise(t, s):
     s.must(f"pando members --add {line(3, VOTERS[2], ':observer')}")
     s.has_voters(1, 2)
     expect(t, s.run(APPLY), 0, "is left as it is", "server.3=")
@@ -87,7 +92,22 @@ def a_list_that_has_changed_otherwise(t, s):
     s.doctor_is_content()
 
 
-def replacing_a_host(t, s, has_outage=False):
+def test_an_outdated_copy(t, s):
+    """The first member has missed the change, and still gets nothing from the copy."""
+    s.must("cp -a prod copy")
+    with s.one_down():
+        s.run("pando setup prod --renew; prod/install")
+    before = s.members[0].must("cat /etc/pando/server.crt")
+    s.must("pando setup copy --renew")
+    for script in "copy/install", "copy/install --force", f"copy/hosts/{VOTERS[0]}/install":
+        expect(t, s.run(script), 1, "is outdated", "copy --pull")
+    t.eq(s.members[0].must("cat /etc/pando/server.crt"), before, "the certificate")
+    expect(t, s.run(". copy/admin.env; pando doctor"), 11, "copy is outdated", "--pull")
+    s.twice("prod/install")
+    s.doctor_is_content()
+
+
+def test_replacing_a_host(t, s, has_outage=False):
     """A dead host by one with another id. Then back, and there and back with one id, while all are up."""
     first = s.members[0]
     s.spare.must(ERASE)
@@ -110,7 +130,7 @@ def replacing_a_host(t, s, has_outage=False):
     s.doctor_is_content()
 
 
-def another_name_for_a_host(t, s):
+def test_another_name_for_a_host(t, s):
     for name in "zoo3", VOTERS[2]:
         s.configure(line(3, name))
         s.twice("pando setup prod; prod/install --yes")
@@ -118,33 +138,7 @@ def another_name_for_a_host(t, s):
     s.doctor_is_content()
 
 
-def without_reconfig(t, s):
-    s.configure("reconfigEnabled")
-    s.must(APPLY)
-    s.configure("server.2\nserver.3")
-    expect(t, s.run("pando setup prod; prod/install --yes"), 1, "a majority of the voters must stay")
-    s.configure(line(2, VOTERS[1]) + "\n" + line(3, VOTERS[2]))
-    replacing_a_host(t, s, has_outage=True)
-    s.configure("reconfigEnabled=true")
-    s.must(APPLY)
-
-
-def an_outdated_copy(t, s):
-    """The first member has missed the change, and still gets nothing from the copy."""
-    s.must("cp -a prod copy")
-    with s.one_down():
-        s.run("pando setup prod --renew; prod/install")
-    before = s.members[0].must("cat /etc/pando/server.crt")
-    s.must("pando setup copy --renew")
-    for script in "copy/install", "copy/install --force", f"copy/hosts/{VOTERS[0]}/install":
-        expect(t, s.run(script), 1, "is outdated", "copy --pull")
-    t.eq(s.members[0].must("cat /etc/pando/server.crt"), before, "the certificate")
-    expect(t, s.run(". copy/admin.env; pando doctor"), 11, "copy is outdated", "--pull")
-    s.twice("prod/install")
-    s.doctor_is_content()
-
-
-def an_archive_under_red_hats_sudo(t, s):
+def test_an_archive_under_red_hats_sudo(t, s):
     """It has the archive's layout, but the packages' programs, whose libraries stay on the host."""
     host = s.members[2]
     s.must("""top=pando-1-linux-$(dpkg --print-architecture); mkdir -p $top/{bin,sbin,lib/systemd/system,lib/sysusers.d}
@@ -167,7 +161,18 @@ def an_archive_under_red_hats_sudo(t, s):
     t.ok(host.show("MainPID") != before, "another pandod restarts the member")
 
 
-def a_promoted_standby(t, s):
+def test_without_reconfig(t, s):
+    s.configure("reconfigEnabled")
+    s.must(APPLY)
+    s.configure("server.2\nserver.3")
+    expect(t, s.run("pando setup prod; prod/install --yes"), 1, "a majority of the voters must stay")
+    s.configure(line(2, VOTERS[1]) + "\n" + line(3, VOTERS[2]))
+    test_replacing_a_host(t, s, has_outage=True)
+    s.configure("reconfigEnabled=true")
+    s.must(APPLY)
+
+
+def test_a_promoted_standby(t, s):
     s.close()
     s.spare.must(ERASE)
     s.must(f"pando setup prod --observers {FOURTH}; prod/install *.deb")
@@ -183,17 +188,3 @@ def a_promoted_standby(t, s):
     for _ in range(2):
         s.must("pando setup prod; prod/install --yes")
     t.eq(s.must("pando members").splitlines()[:-1], [line(4, FOURTH, ":participant")], "the members")
-
-
-def main():
-    t, work = start(__doc__)
-    with fresh_hosts(work, 4) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
-        t.run(f"the_first_day, before {t.options.only or 'the rest'}", the_first_day, s)
-        s.go_through(adding_and_removing, changes_that_would_cost_the_quorum, a_list_that_has_changed_otherwise,
-                     an_outdated_copy, replacing_a_host, another_name_for_a_host, an_archive_under_red_hats_sudo,
-                     without_reconfig, a_promoted_standby)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

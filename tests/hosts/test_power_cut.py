@@ -1,20 +1,21 @@
-#!/usr/bin/env python3
 """A host loses power while its install script has apt and dpkg at work, on the first day and during an upgrade."""
 
 import os
 import pathlib
 import shutil
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import debian  # noqa: E402
-import machines  # noqa: E402
-import power_cut  # noqa: E402
-from administrator import PACKAGES, RELEASE_COMMIT, start  # noqa: E402
-from command import expect, pando  # noqa: E402
+import built
+import debian
+import machines
+import power_cut
+from administrator import PACKAGES, RELEASE_COMMIT
+from command import expect, pando
+
+OPTIONS = {"every": 7}  # cut at every Nth of dpkg's states
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 # dpkg has hundreds of steps. With this one, it records that a package's state has changed.
 NEW_STATE = "rename /var/lib/dpkg/updates/tmp.i"
@@ -91,22 +92,8 @@ def cuts(t, m, has_tree):
         check(m.cut(step, (power_cut.NOTHING, power_cut.JOURNAL)[number % 2]))
 
 
-def the_first_day(t, m):
-    cuts(t, m, has_tree=False)
-
-
-def an_upgrade(t, m):
-    m.reset()
-    with machines.Host("zoo1", m.root) as host:
-        host.must("/files/install --here /old/*.deb; touch /var/lib/pando/initialize")
-        machines.until("the tree", lambda: host.run(AS_ADMIN + "create -p /kept")[0] == 0)
-    m.save()
-    cuts(t, m, has_tree=True)
-
-
-def main():
-    t, work = start(__doc__, lambda parser: parser.add_argument(
-        "--every", type=int, default=7, metavar="N", help="cut at every Nth of dpkg's states"))
+@pytest.fixture(scope="module")
+def m(t, work):
     with power_cut.Disk() as disk:
         m = Machine(disk, work)
         m.mount()
@@ -115,12 +102,19 @@ def main():
         shutil.copytree(m.root / "prod/hosts/zoo1", m.root / "files")
         shutil.copytree(os.environ[PACKAGES], m.root / "new")
         shutil.copytree(debian.released_packages(RELEASE_COMMIT), m.root / "old")
-        shutil.copy(os.environ["PANDO_POWER_CUT"], m.root / "opt")
+        shutil.copy(built.POWER_CUT, m.root / "opt")
         m.save()
-        for case in the_first_day, an_upgrade:
-            t.run(case.__name__, case, m)
-    t.finish()
+        yield m
 
 
-if __name__ == "__main__":
-    main()
+def test_the_first_day(t, m):
+    cuts(t, m, has_tree=False)
+
+
+def test_an_upgrade(t, m):
+    m.reset()
+    with machines.Host("zoo1", m.root) as host:
+        host.must("/files/install --here /old/*.deb; touch /var/lib/pando/initialize")
+        machines.until("the tree", lambda: host.run(AS_ADMIN + "create -p /kept")[0] == 0)
+    m.save()
+    cuts(t, m, has_tree=True)

@@ -1,26 +1,24 @@
-#!/usr/bin/env python3
 """The incidents in which something runs out or is too slow; see on_call.py."""
 
 import contextlib
 import itertools
 import os
-import pathlib
 import resource
 import socket
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import cgroups  # noqa: E402
-import datadir  # noqa: E402
-import machines  # noqa: E402
-import on_call  # noqa: E402
-import wires  # noqa: E402
-from administrator import USER, blocks, drop_in  # noqa: E402
-from command import expect  # noqa: E402
-from on_call import DATA, Procedure, disk_fault, fill_disk, name_of, systemctl, while_stopped  # noqa: E402
+import cgroups
+import datadir
+import machines
+import on_call
+import wires
+from administrator import USER, blocks, drop_in
+from command import expect
+from on_call import DATA, Procedure, disk_fault, fill_disk, name_of, systemctl, while_stopped
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 
 def fill_tree(s):
@@ -40,7 +38,25 @@ def shrink_tree(t, s):
     s.until("head -c 100000 /dev/zero | tr '\\0' x | xargs pando create /fits; pando delete /fits")
 
 
-def the_disks_are_full(t, s):
+@pytest.fixture(scope="module", name="deploy")
+def deploy_fixture():
+    return deploy
+
+
+def test_the_log_fills_the_disks(t, s):
+    with s.client(s.members[0]) as client:
+        client.err("create", "/big")
+        datadir.pour(client, 120, 500000, window=4)
+    for host in s.members:
+        fill_disk(host, 30)
+    s.finds("the tree stops growing at", "free up space, or lower logRetainBytes")
+    s.alerts("PandoDiskFilling")
+    s.waits_for_all(lambda: s.change("logRetainBytes=8M"))
+    for host in s.members:
+        host.must(f"rm {DATA}/ballast")
+
+
+def test_the_disks_are_full(t, s):
     page = Procedure("The disk is full")
     for host in s.members:
         fill_disk(host, 50)
@@ -84,32 +100,7 @@ def the_disks_are_full(t, s):
         host.must(f"rm {DATA}/ballast")
 
 
-def another_program_fills_a_disk(t, s):
-    _, leader, victim = s.members
-
-    def cause():
-        s.lead(leader)
-        fill_disk(victim, 0)
-        s.alerts("PandoHistoryStopped", "PandoDiskFull", meanwhile=lambda: fill_disk(victim, 0))
-        s.finds("has lost its history", "free disk space")
-
-    s.works_thrice(cause, lambda: victim.must(f"rm -f {DATA}/ballast"))
-
-
-def the_log_fills_the_disks(t, s):
-    with s.client(s.members[0]) as client:
-        client.err("create", "/big")
-        datadir.pour(client, 120, 500000, window=4)
-    for host in s.members:
-        fill_disk(host, 30)
-    s.finds("the tree stops growing at", "free up space, or lower logRetainBytes")
-    s.alerts("PandoDiskFilling")
-    s.waits_for_all(lambda: s.change("logRetainBytes=8M"))
-    for host in s.members:
-        host.must(f"rm {DATA}/ballast")
-
-
-def the_memory_budget_is_used_up(t, s):
+def test_the_memory_budget_is_used_up(t, s):
     page = Procedure("The memory budget is used up")
     host = s.members[1]
     s.change("memoryBudgetBytes=160M")
@@ -137,50 +128,43 @@ def the_memory_budget_is_used_up(t, s):
     shrink_tree(t, s)
 
 
+def test_another_program_fills_a_disk(t, s):
+    _, leader, victim = s.members
+
+    def cause():
+        s.lead(leader)
+        fill_disk(victim, 0)
+        s.alerts("PandoHistoryStopped", "PandoDiskFull", meanwhile=lambda: fill_disk(victim, 0))
+        s.finds("has lost its history", "free disk space")
+
+    s.works_thrice(cause, lambda: victim.must(f"rm -f {DATA}/ballast"))
+
+
 def edit_unit(host, line):
     drop_in(host.root, "pandod", f"[Service]\n{line}\n")
     host.must("systemctl daemon-reload")
 
 
-def a_log_is_slow(t, s):
-    page = Procedure("Writes are slow")
-    victim = s.members[2]
-    systemctl("restart", victim)
-    s.lead(victim)
-    disk_fault(victim, f"sync {DATA}/log/ +1100")
-    s.logs(victim, page.message("slow fsync"))
-    s.logs(victim, page["transferring"].removesuffix("N"))
-    s.reports(victim, page["slow_fsyncs"])
-    s.finds(r"log-sync: .* at most 1\d\d\d ms", "give the log an SSD")
-    s.alerts("PandoSlowLogSync")
-    s.must(page["pando top"] + " -n 1 -d 100ms")
-    victim.must("mkdir /srv/pando; mount -t tmpfs ssd /srv/pando; install -d -o pando -m 700 /srv/pando")
-    edit_unit(victim, "ReadWritePaths=/srv/pando")
-
-    def steps():
-        if s.run(page["pando status"])[0] == 0:
-            systemctl("stop", victim)
-            victim.run(page["mv "])
-        s.edit(page["dataLogDir="], host=victim)
-        s.apply(page["--restart"].replace("HOST", name_of(victim)))
-
-    disk_fault(victim, f"sync {DATA}/log/ +50")
-    s.waits_for_all(steps)
-    t.ok("resync" not in s.log(victim) and victim.must("ls /srv/pando/log"), "the log has moved")
-    disk_fault(victim, "")
-
-    # The page's other commands, with a log directory.
-    inspect = Procedure("Read the history of quarantined data")
-    while_stopped(victim, f"pandod -c /etc/pando/pando.conf --set-aside {DATA}")
-    option = inspect["LOG_DIR"].replace("LOG_DIR", "/srv/pando")
-    victim.must(f"systemd-run -u inspect {inspect['--inspect'].strip()} {option}")
-    login = victim.logs("export PANDO_AUTH", "-u inspect")
-    victim.logs("serving on", "-u inspect")
-    victim.must(f"{login}; pando -s 127.0.0.1:2190 ls /shop; sudo systemctl stop inspect", USER)
+def test_the_history_has_a_gap(t, s):
+    _, leader, victim = s.members
+    s.change("history.enable=false", host=victim)
+    s.finds("keeps no history", "set history.enable")
+    s.must("pando create /unrecorded kept; pando set /unrecorded oops")
+    s.waits_for_all(lambda: s.change("history.enable", host=victim))
+    (status,) = s.finds("what a gap hides", "see `pando history status`")
+    s.alerts("PandoHistoryGap")
+    for _ in range(2):
+        expect(t, s.run(f"PANDO_SERVERS={name_of(victim)} {status}"), 0, "gap")
+    with s.one_down():
+        t.eq(s.must(f"export PANDO_SERVERS={name_of(leader)}; pando undo -y /unrecorded >/dev/null 2>&1; "
+                    "pando get /unrecorded"), "kept", "what another member undoes")
+    # Only time ends this one.
+    for host in s.members:
+        on_call.shift_clock(host, 3700)
     s.recovered()
 
 
-def the_state_files_are_slow(t, s):
+def test_the_state_files_are_slow(t, s):
     page = Procedure("Writes are slow")
     host = s.members[1]
     s.change("maxPendingLogBytes=1M")
@@ -226,7 +210,7 @@ def congested(host):
         yield
 
 
-def a_link_is_congested(t, s):
+def test_a_link_is_congested(t, s):
     near, _, far = s.members
     s.change("leaderPriority=1", host=far)
     s.reports(near, "zk_pando_leader", lambda leader: leader == 3)
@@ -240,7 +224,7 @@ def a_link_is_congested(t, s):
         s.change("leaderPriority", host=host)
 
 
-def links_are_faulty(t, s):
+def test_links_are_faulty(t, s):
     page = Procedure("A link is down or loses packets")
     leader, second, third = s.members
     restart = page["--restart"].replace("HOST", name_of(leader))
@@ -263,14 +247,14 @@ def links_are_faulty(t, s):
     s.recovered()
 
 
-def a_member_stalls(t, s):
+def test_a_member_stalls(t, s):
     with cgroups.throttled(on_call.pid_of(s.members[2])):
         s.finds("server 3 stalls", "check its CPU limit")
         s.alerts("PandoStalling")
     s.recovered()
 
 
-def open_files_run_out(t, s):
+def test_open_files_run_out(t, s):
     victim = s.members[2]
     resource.setrlimit(resource.RLIMIT_NOFILE, (4096, 4096))
     edit_unit(victim, "LimitNOFILE=1500")
@@ -285,7 +269,7 @@ def open_files_run_out(t, s):
         t.eq(s.metric(victim, "zk_max_file_descriptor_count"), 4096, "the limit")
 
 
-def the_audit_log_is_blocked(t, s):
+def test_the_audit_log_is_blocked(t, s):
     _, leader, victim = s.members
     s.edit("audit.bufferBytes=64K")
     s.must(blocks("security", "The audit log")[0])
@@ -305,32 +289,44 @@ def the_audit_log_is_blocked(t, s):
     s.works_thrice(cause, lambda: disk_fault(victim, ""))
 
 
-def the_history_has_a_gap(t, s):
-    _, leader, victim = s.members
-    s.change("history.enable=false", host=victim)
-    s.finds("keeps no history", "set history.enable")
-    s.must("pando create /unrecorded kept; pando set /unrecorded oops")
-    s.waits_for_all(lambda: s.change("history.enable", host=victim))
-    (status,) = s.finds("what a gap hides", "see `pando history status`")
-    s.alerts("PandoHistoryGap")
-    for _ in range(2):
-        expect(t, s.run(f"PANDO_SERVERS={name_of(victim)} {status}"), 0, "gap")
-    with s.one_down():
-        t.eq(s.must(f"export PANDO_SERVERS={name_of(leader)}; pando undo -y /unrecorded >/dev/null 2>&1; "
-                    "pando get /unrecorded"), "kept", "what another member undoes")
-    # Only time ends this one.
-    for host in s.members:
-        on_call.shift_clock(host, 3700)
+def test_a_log_is_slow(t, s):
+    page = Procedure("Writes are slow")
+    victim = s.members[2]
+    systemctl("restart", victim)
+    s.lead(victim)
+    disk_fault(victim, f"sync {DATA}/log/ +1100")
+    s.logs(victim, page.message("slow fsync"))
+    s.logs(victim, page["transferring"].removesuffix("N"))
+    s.reports(victim, page["slow_fsyncs"])
+    s.finds(r"log-sync: .* at most 1\d\d\d ms", "give the log an SSD")
+    s.alerts("PandoSlowLogSync")
+    s.must(page["pando top"] + " -n 1 -d 100ms")
+    victim.must("mkdir /srv/pando; mount -t tmpfs ssd /srv/pando; install -d -o pando -m 700 /srv/pando")
+    edit_unit(victim, "ReadWritePaths=/srv/pando")
+
+    def steps():
+        if s.run(page["pando status"])[0] == 0:
+            systemctl("stop", victim)
+            victim.run(page["mv "])
+        s.edit(page["dataLogDir="], host=victim)
+        s.apply(page["--restart"].replace("HOST", name_of(victim)))
+
+    disk_fault(victim, f"sync {DATA}/log/ +50")
+    s.waits_for_all(steps)
+    t.ok("resync" not in s.log(victim) and victim.must("ls /srv/pando/log"), "the log has moved")
+    disk_fault(victim, "")
+
+    # The page's other commands, with a log directory.
+    inspect = Procedure("Read the history of quarantined data")
+    while_stopped(victim, f"pandod -c /etc/pando/pando.conf --set-aside {DATA}")
+    option = inspect["LOG_DIR"].replace("LOG_DIR", "/srv/pando")
+    victim.must(f"systemd-run -u inspect {inspect['--inspect'].strip()} {option}")
+    login = victim.logs("export PANDO_AUTH", "-u inspect")
+    victim.logs("serving on", "-u inspect")
+    victim.must(f"{login}; pando -s 127.0.0.1:2190 ls /shop; sudo systemctl stop inspect", USER)
     s.recovered()
 
 
 def deploy(site):
     site.deploy("history.maxBytes=16M")
     site.apps.expect_refusals()
-
-
-if __name__ == "__main__":
-    on_call.main(__doc__, [the_log_fills_the_disks, the_disks_are_full, the_memory_budget_is_used_up,
-                           another_program_fills_a_disk, the_history_has_a_gap, the_state_files_are_slow,
-                           a_link_is_congested, links_are_faulty, a_member_stalls, open_files_run_out,
-                           the_audit_log_is_blocked, a_log_is_slow], deploy)

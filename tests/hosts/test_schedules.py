@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The guide's timer under systemd, or its CronJob on a kubelet. Two copies fire every minute, and one run results."""
 
 import contextlib
@@ -7,20 +6,25 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 
+import pytest
 import yaml
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "container")]
+import apps
+import kubelet
+import machines
+import pandotest
+import pki
+from command import TOOL, pando
+from machines import call, until
+from variants import Variant
 
-import apps  # noqa: E402
-import kubelet  # noqa: E402
-import machines  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import TOOL, pando  # noqa: E402
-from machines import call, until  # noqa: E402
+OPTIONS = {"kubernetes": False}  # try the CronJob instead of the timer
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
+VARIANTS = [
+    Variant("timer"),
+    Variant("cronjob", kubernetes=True),
+]
 
 EXAMPLES = pathlib.Path(pandotest.ROOT, "recipes/examples")
 SWITCH = "192.0.2.100"
@@ -40,7 +44,26 @@ def example(name, servers):
     return re.sub(r"a\.example\.com\S+2181", servers, (EXAMPLES / name).read_text())
 
 
-def timer(t, stack, work):
+@pytest.fixture(scope="module")
+def work():
+    machines.need("systemd-nspawn", "ip")
+    return machines.isolate()
+
+
+@pytest.fixture(scope="module")
+def node():
+    kubelet.need()
+    kubelet.isolate()
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+@pytest.mark.when(kubernetes=False)
+def test_timer(t, stack, work):
     call("ip", "link", "set", "lo", "up")
     call("ip", "address", "add", SWITCH + "/24", "dev", "switch")
     servers, files = serve(t, stack, work, SWITCH)
@@ -67,7 +90,9 @@ def timer(t, stack, work):
     t.eq(sum(host.must("journalctl --sync; journalctl -t pando").count("reported") for host in hosts), 1, "runs")
 
 
-def cron_job(t, stack):
+@pytest.mark.when(kubernetes=True)
+@pytest.mark.usefixtures("node")
+def test_cron_job(t, stack):
     def ended(name):
         return [pod for pod in node.get("pods")["items"]
                 if pod["metadata"]["name"].startswith(name) and pod["status"]["phase"] in ("Succeeded", "Failed")]
@@ -97,21 +122,3 @@ def cron_job(t, stack):
     call("sh", "-c", by_hand, env=node.env)
     until("the run by hand", lambda: ended("again"))
     t.eq(output("again"), "reported\n", "its output")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--kubernetes", action="store_true", help="try the CronJob instead of the timer")))
-    with contextlib.ExitStack() as stack:
-        if t.options.kubernetes:
-            kubelet.need()
-            kubelet.isolate()
-            t.run("the CronJob", cron_job, stack)
-        else:
-            machines.need("systemd-nspawn", "ip")
-            t.run("the timer", timer, stack, machines.isolate())
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

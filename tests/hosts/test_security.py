@@ -1,22 +1,20 @@
-#!/usr/bin/env python3
 """The procedures of docs/operate/security.md: with a member down, as printed, and a second time.
 
 Applications stay attached."""
 
-import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import machines  # noqa: E402
-from administrator import USER, blocks, complaints, home, start  # noqa: E402
-from attached_site import APPLY, AT_ADMIN, VOTERS, deployed  # noqa: E402
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
-from programs import Service  # noqa: E402
+import machines
+from administrator import USER, blocks, complaints, home
+from attached_site import APPLY, AT_ADMIN, VOTERS, deployed
+from command import expect
+from machines import until
+from programs import Service
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 (KAFKA,) = blocks("security", "Kafka")
 (RENEW,) = blocks("security", "Renew the certificates")
@@ -37,7 +35,19 @@ def with_certificate(name, server=VOTERS[1]):
     return f"pando -s {server} --cert {name}.crt --key {name}.key whoami"
 
 
-def changing_a_password(t, s):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    machines.need("etcd")
+
+
+@pytest.fixture(scope="module")
+def s(t, work):
+    with deployed(t, work) as s:
+        s.must(KAFKA)
+        yield s
+
+
+def test_changing_a_password(t, s):
     def works(password):
         return s.run(AS_CLIENT + f"--auth digest:mail:{password} --linearizable ls /mail")[0] == 0
 
@@ -54,7 +64,7 @@ def changing_a_password(t, s):
     s.check("new passwords for another team")
 
 
-def administrators(t, s):
+def test_administrators(t, s):
     add_ann, add_host = blocks("security", "Administrators and backup hosts")
     as_ann = "env -u PANDO_CERT -u PANDO_KEY pando --auth-file ann.password "
     as_host = "pando --cert prod/vault.crt --key prod/vault.key "
@@ -64,7 +74,7 @@ def administrators(t, s):
     s.must("pando user delete ann; pando access delete backup; pando cert revoke prod vault && prod/install")
 
 
-def patronis_keys(t, s):
+def test_patronis_keys(t, s):
     """tests/apps runs Patroni itself. Here its settings are held against a team's rights."""
     (text,) = blocks("security", "Patroni", "yaml")
     given = dict(re.findall(r"(\w+): (\S+)", text))
@@ -75,7 +85,7 @@ def patronis_keys(t, s):
     expect(t, s.run(put + "/service/main/leader x"), 1, "permission denied")
 
 
-def the_proxy(t, s):
+def test_the_proxy(t, s):
     def writes():
         return subprocess.run([*AT_ADMIN, "etcdctl", "--endpoints", "127.0.0.1:23790", "put", "/shop/proxied", "v"],
                               env=environment, capture_output=True, check=False).returncode == 0
@@ -91,7 +101,7 @@ def the_proxy(t, s):
             proxy.wait_until(writes, "a write through the proxy, with a member down")
 
 
-def sasl_passwords(t, s):
+def test_sasl_passwords(t, s):
     (jaas,) = blocks("security", "Passwords", "text")
     s.save("prod/jaas.conf", jaas)
     s.save("kafka.sasl", re.search(r'user_kafka="(.*)"', jaas)[1])
@@ -111,7 +121,7 @@ def sasl_passwords(t, s):
     s.must("pando setup prod")
 
 
-def kerberos(t, s):
+def test_kerberos(t, s):
     for host in s.admin, *s.members:
         host.write("/etc/krb5.conf", KRB5_CONF)
         host.must("apt-get install -y libsasl2-modules-gssapi-mit")
@@ -131,12 +141,12 @@ def kerberos(t, s):
         expect(t, s.run(AS_CLIENT + f"-s {name} --kerberos whoami"), 0, "ann@EXAMPLE.NET")
 
 
-def losing_the_super_users_key(t, s):
+def test_losing_the_super_users_key(t, s):
     s.thrice("rm prod/admin.key; pando cert revoke prod admin; pando user list", "shop")
     s.must("prod/install")
 
 
-def renewing(t, s):
+def test_renewing(t, s):
     before = s.pids()
     s.must("pando setup prod --renew --lifetime 20; prod/install")
     t.ok(any("kafka.crt expires" in text for text in complaints(s.admin)), "doctor's warning")
@@ -154,7 +164,7 @@ def renewing(t, s):
     s.doctor_is_content()
 
 
-def revoking(t, s):
+def test_revoking(t, s):
     def keep_copy(name):
         s.must(f"cp prod/{name}.crt old.crt; cp prod/{name}.key old.key; " + with_certificate("old"))
 
@@ -179,7 +189,7 @@ def revoking(t, s):
     s.doctor_is_content()
 
 
-def an_outdated_copy(t, s):
+def test_an_outdated_copy(t, s):
     s.must("pando cert issue prod web; cp prod/web.crt old.crt; cp prod/web.key old.key; cp -a prod safe\n" +
            REVOKE.replace("kafka", "web"))
     s.must("rm -r prod; mv safe prod")
@@ -192,7 +202,7 @@ def an_outdated_copy(t, s):
     s.doctor_is_content()
 
 
-def losing_the_directory(t, s):
+def test_losing_the_directory(t, s):
     s.must("pando backup --key-file prod/backup.key old.backup; rm -r prod")
     s.admin.must(f"pando setup prod {' '.join(VOTERS)}", USER)
     expect(t, s.run("prod/install --force"), 1, "--pull")
@@ -216,7 +226,7 @@ def losing_the_directory(t, s):
     s.doctor_is_content()
 
 
-def moving_to_a_volume(t, s):
+def test_moving_to_a_volume(t, s):
     """A directory stands for the opened LUKS volume, because a container has no device mapper."""
     host = s.members[1]
     host.must("mkdir -p -m 700 /srv/volume/lost+found; echo /srv/volume /var/lib/pando none bind >>/etc/fstab\n"
@@ -229,18 +239,3 @@ def moving_to_a_volume(t, s):
     host.must("mv /etc/fstab.good /etc/fstab")
     host.reboot()
     s.check("a reboot")
-
-
-def main():
-    t, work = start(__doc__)
-    machines.need("etcd")
-    with deployed(t, work) as s:
-        s.must(KAFKA)
-        s.go_through(changing_a_password, administrators, patronis_keys, the_proxy, sasl_passwords, kerberos,
-                     losing_the_super_users_key, renewing,
-                     revoking, an_outdated_copy, losing_the_directory, moving_to_a_volume)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

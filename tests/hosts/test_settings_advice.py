@@ -1,21 +1,20 @@
-#!/usr/bin/env python3
 """doctor's advice on settings, versions and the member list; see on_call.py."""
 
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import debian  # noqa: E402
-import on_call  # noqa: E402
-from administrator import RELEASE_COMMIT, blocks, give_packages  # noqa: E402
-from command import expect  # noqa: E402
-from on_call import OWN_ADDRESS, name_of, systemctl, while_stopped  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import debian
+import on_call
+from administrator import RELEASE_COMMIT, blocks, give_packages
+from command import expect
+from on_call import OWN_ADDRESS, name_of, systemctl, while_stopped
+from proxy import Proxy
+
+pytestmark = [pytest.mark.hosts, pytest.mark.needs("no instruments")]
 
 
-def an_upgrade_is_unfinished(t, s):
+@on_call.deploys_its_own(hosts=3)
+def test_an_upgrade_is_unfinished(t, s):
     setting = "entryLevel"
     give_packages(s.admin, debian.released_packages(RELEASE_COMMIT))
     s.install(setting + "=11")
@@ -32,7 +31,7 @@ def an_upgrade_is_unfinished(t, s):
     s.waits_for_all(s.apply)
 
 
-def the_options_are_wrong(t, s):
+def test_the_options_are_wrong(t, s):
     _, leader, follower = s.members
     s.lead(leader)
     for finding in "only 1 of 3 voters", "no leader reports round trips", "no leader reports the members' clocks":
@@ -42,7 +41,7 @@ def the_options_are_wrong(t, s):
     s.recovered()
 
 
-def a_reply_is_lost(t, s):
+def test_a_reply_is_lost(t, s):
     class Flaky(Proxy):
         connections = 0
 
@@ -58,7 +57,7 @@ def a_reply_is_lost(t, s):
     s.recovered()
 
 
-def settings_are_unsafe(t, s):
+def test_settings_are_unsafe(t, s):
     """All at once, since each change takes a rolling restart."""
     s.edit("maxClientCnxns=900", host=s.members[1])
     s.change("unsafeNoFsync=yes", "skipACL=yes", "clientPort=2182", "portUnification=true", "httpAddress=*:8181",
@@ -88,38 +87,7 @@ def settings_are_unsafe(t, s):
     s.recovered()
 
 
-def members_lack_tls(t, s):
-    s.edit("sslQuorum")
-    s.must("pando setup prod")
-    systemctl("stop", *s.members)
-    s.must("prod/install --restart; until pando status; do sleep 1; done")
-    s.finds("whoever reaches the peer port", "set portUnification, then sslQuorum, then remove portUnification")
-    for setting in "portUnification=true", "sslQuorum=true", "portUnification":
-        s.change(setting)
-    s.recovered()
-
-
-def commands_are_not_allowed(t, s):
-    s.change("4lw.commands.whitelist=srvr")
-    for word in "mntr", "conf", "cons":
-        s.finds(f"the command {word} is not allowed", "add it to 4lw.commands.whitelist")
-    s.finds("no server reports its backups", "allow mntr in 4lw.commands.whitelist")
-    s.change("4lw.commands.whitelist=srvr,mntr,conf,cons")
-    s.recovered()
-
-    victim = s.members[2]
-    while_stopped(victim, "sed -i 's/^4lw.*/4lw.commands.whitelist=/' /etc/pando/pando.conf /etc/pando/.installed.conf")
-    s.finds("the command srvr is not allowed", "add it to 4lw.commands.whitelist")
-    # It cannot say whether it serves, so it is restarted only if the others have a quorum.
-    install = f"prod/hosts/{name_of(victim)}/install"
-    systemctl("stop", s.members[0])
-    expect(t, s.run(install), 75, "--force")
-    systemctl("start", s.members[0])
-    s.until(install)
-    s.recovered()
-
-
-def the_directory_differs(t, s):
+def test_the_directory_differs(t, s):
     s.edit("maxSessions=5000")
     s.must("\n".join(s.finds("ensemble.conf has changed", "run `pando setup DIR`, and then DIR/install")[:1]))
     s.must("\n".join(s.finds("maxSessions is .* but 5000", "run `pando setup DIR`, and then DIR/install")))
@@ -143,7 +111,7 @@ def the_directory_differs(t, s):
     s.recovered()
 
 
-def the_directory_is_outdated(t, s):
+def test_the_directory_is_outdated(t, s):
     s.must("cp -a prod copy")
     s.change("maxSessions=7000")
     s.must("rm -r prod; mv copy prod")
@@ -153,7 +121,7 @@ def the_directory_is_outdated(t, s):
     s.recovered()
 
 
-def the_member_list_differs(t, s):
+def test_the_member_list_differs(t, s):
     third = s.members[2]
     line = f"server.3={name_of(third)}:2888:3888"
     s.must("cp prod/ensemble.conf .")
@@ -169,7 +137,7 @@ def the_member_list_differs(t, s):
     s.recovered()
 
 
-def server_lines_differ(t, s):
+def test_server_lines_differ(t, s):
     """Where the members follow their files, one has an observer that the others lack."""
     victim = s.members[2]
     s.change("reconfigEnabled")
@@ -180,8 +148,32 @@ def server_lines_differ(t, s):
     s.recovered()
 
 
-if __name__ == "__main__":
-    on_call.main(__doc__, [the_options_are_wrong, a_reply_is_lost, settings_are_unsafe, the_directory_differs,
-                           the_directory_is_outdated, the_member_list_differs, server_lines_differ,
-                           commands_are_not_allowed, members_lack_tls],
-                 alone=[(an_upgrade_is_unfinished, 3)])
+def test_commands_are_not_allowed(t, s):
+    s.change("4lw.commands.whitelist=srvr")
+    for word in "mntr", "conf", "cons":
+        s.finds(f"the command {word} is not allowed", "add it to 4lw.commands.whitelist")
+    s.finds("no server reports its backups", "allow mntr in 4lw.commands.whitelist")
+    s.change("4lw.commands.whitelist=srvr,mntr,conf,cons")
+    s.recovered()
+
+    victim = s.members[2]
+    while_stopped(victim, "sed -i 's/^4lw.*/4lw.commands.whitelist=/' /etc/pando/pando.conf /etc/pando/.installed.conf")
+    s.finds("the command srvr is not allowed", "add it to 4lw.commands.whitelist")
+    # It cannot say whether it serves, so it is restarted only if the others have a quorum.
+    install = f"prod/hosts/{name_of(victim)}/install"
+    systemctl("stop", s.members[0])
+    expect(t, s.run(install), 75, "--force")
+    systemctl("start", s.members[0])
+    s.until(install)
+    s.recovered()
+
+
+def test_members_lack_tls(t, s):
+    s.edit("sslQuorum")
+    s.must("pando setup prod")
+    systemctl("stop", *s.members)
+    s.must("prod/install --restart; until pando status; do sleep 1; done")
+    s.finds("whoever reaches the peer port", "set portUnification, then sslQuorum, then remove portUnification")
+    for setting in "portUnification=true", "sslQuorum=true", "portUnification":
+        s.change(setting)
+    s.recovered()

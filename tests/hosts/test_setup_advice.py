@@ -1,24 +1,29 @@
-#!/usr/bin/env python3
 """Provokes the advice of `pando setup` and its scripts, and follows it with applications attached.
 
 Advice on keys, CAs and older packages leads to procedures of the guides, and is followed where those are tested."""
 
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-from administrator import USER, blocks, fresh_hosts, in_sync, start, sudo_without_password  # noqa: E402
-from attached_site import APPLY, VOTERS, AttachedEnsemble, printed_commands  # noqa: E402
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
+from administrator import USER, blocks, fresh_hosts, in_sync, sudo_without_password
+from attached_site import APPLY, VOTERS, AttachedEnsemble, printed_commands
+from command import expect
+from machines import until
+
+pytestmark = [pytest.mark.hosts, pytest.mark.gate(stage="hosts"), pytest.mark.needs("no instruments")]
 
 FIRST = f"prod/hosts/{VOTERS[0]}"
 
 
-def one_host_grows_to_three(t, s):
+@pytest.fixture(scope="module")
+def s(t, work):
+    with fresh_hosts(work) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
+        yield s
+
+
+@pytest.mark.first
+def test_one_host_grows_to_three(t, s):
     install, *rest = printed_commands(s.admin.must(f"pando setup prod --etcd {VOTERS[0]}", USER)).splitlines()
     expect(t, s.run("prod/install"), 1, "name its packages as arguments")
     expect(t, s.run("prod/bootstrap"), 1, "every member must be running")
@@ -32,9 +37,10 @@ def one_host_grows_to_three(t, s):
     s.has_voters(1, 2, 3)
     s.attach()
     s.doctor_is_content()
+    in_sync(s.admin)
 
 
-def wrong_settings(t, s):
+def test_wrong_settings(t, s):
     before = s.pids()
     for key, value in ("maxClientCnxn", "500"), ("dataLogDir", "/srv"):
         s.configure(f"{key}={value}")
@@ -45,7 +51,7 @@ def wrong_settings(t, s):
     t.eq(s.pids(), before, "no restart for settings that are refused")
 
 
-def settings_made_on_a_host(t, s):
+def test_settings_made_on_a_host(t, s):
     for line, advice in ("logLevel=debug", "prod/install --force"), ("maxClientCnxns=500", APPLY):
         s.members[0].must(f"echo {line} >>/etc/pando/pando.conf")
         expect(t, s.run(APPLY), 1, "would be lost: " + line.split("=")[0], "Copy them to ensemble.conf", "--force")
@@ -56,7 +62,7 @@ def settings_made_on_a_host(t, s):
         s.doctor_is_content()
 
 
-def a_server_that_does_not_start(t, s):
+def test_a_server_that_does_not_start(t, s):
     """Only a start shows that a port is taken."""
     s.members[0].must("systemd-run -u squatter --socket-property=ListenStream=7000 sleep infinity")
     before = s.pids()
@@ -69,7 +75,7 @@ def a_server_that_does_not_start(t, s):
     s.twice(APPLY)
 
 
-def a_stopped_member(t, s):
+def test_a_stopped_member(t, s):
     s.members[0].must("systemctl stop pandod")
     expect(t, s.run("prod/install"), 0, "--restart starts it")
     restart = f"prod/hosts/{VOTERS[1]}/install --restart"
@@ -79,7 +85,7 @@ def a_stopped_member(t, s):
     s.check("a forced restart")
 
 
-def installing_on_the_host(t, s):
+def test_installing_on_the_host(t, s):
     host = s.members[0]
     expect(t, s.run("prod/install --here"), 1, "one host's script")
     s.must(f"echo leaderPriority=0 >>{FIRST}/pando.conf; scp -rp {FIRST} {VOTERS[0]}:files")
@@ -96,14 +102,14 @@ def installing_on_the_host(t, s):
     s.check("an installation on the host")
 
 
-def a_host_without_the_command(t, s):
+def test_a_host_without_the_command(t, s):
     s.members[0].must("apt-get remove -y pando")
     expect(t, s.run("prod/install"), 1, "install it, or use --force")
     s.twice(FIRST + "/install --force *.deb")
     s.must("prod/install")
 
 
-def an_interrupted_installation(t, s):
+def test_an_interrupted_installation(t, s):
     """The host goes down once it has the files."""
     host = s.members[0]
     host.write("/usr/local/bin/tar", '#!/bin/sh\n/bin/tar "$@"; sudo systemctl stop ssh\n')
@@ -115,7 +121,7 @@ def an_interrupted_installation(t, s):
     t.eq(host.must("find /dev/shm -name '*.key'"), "", "private keys that are left behind")
 
 
-def damaged_files(t, s):
+def test_damaged_files(t, s):
     s.must("cp -a prod copy")
     for damage, says, remedy in (
             ("rm prod/backup.key", "restore it from a copy", "cp copy/backup.key prod"),
@@ -132,14 +138,14 @@ def damaged_files(t, s):
     s.doctor_is_content()
 
 
-def expired_before_installation(t, s):
+def test_expired_before_installation(t, s):
     s.run("pando setup prod --renew --lifetime 1s")
     until("they have expired", lambda: s.run(f"pando cert check --ca prod/ca.crt {FIRST}/server.crt")[0] != 0)
     expect(t, s.run("prod/install"), 1, "--renew")
     s.twice(printed_commands(s.must("pando setup prod --renew")))
 
 
-def changing_a_role(t, s):
+def test_changing_a_role(t, s):
     for option, role, voters in ("--observers", ":observer", (1, 2)), ("", "", (1, 2, 3)):
         expect(t, s.run(f"pando setup prod {option} {VOTERS[2]}"), 2, "edit server.3", "and install")
         line = f"server.3={VOTERS[2]}:2888:3888{role}"
@@ -147,18 +153,3 @@ def changing_a_role(t, s):
         s.twice("pando setup prod; prod/install --yes")
         s.has_voters(*voters)
         s.doctor_is_content()
-
-
-def main():
-    t, work = start(__doc__)
-    with fresh_hosts(work) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
-        t.run(f"one_host_grows_to_three, before {t.options.only or 'the rest'}", one_host_grows_to_three, s)
-        in_sync(admin)
-        s.go_through(wrong_settings, settings_made_on_a_host, a_server_that_does_not_start, a_stopped_member,
-                     installing_on_the_host, a_host_without_the_command, an_interrupted_installation, damaged_files,
-                     expired_before_installation, changing_a_role)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pandod.service of a source installation, under a real systemd."""
 
 import json
@@ -6,20 +5,23 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import machines  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect  # noqa: E402
-from machines import until  # noqa: E402
+import built
+import machines
+import pandotest
+from command import expect
+from machines import until
+
+pytestmark = [pytest.mark.install, pytest.mark.needs("no instruments", "the usual prefix")]
+INSTALLED = [built.library("libclient", "pando"), built.library("recipes", "pando-recipes"),
+             built.target("tests/sim/sim")]
 
 ROOT = pathlib.Path(pandotest.ROOT)
-BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", ROOT / "build"))
+BUILD = built.DIRECTORY
 SAMPLE = (ROOT / "daemon/conf/pando.conf.sample").read_text()
-CONF = re.search(r"^ExecStart=\S+ -c (\S+)", (BUILD / "tools/deploy/install/pandod.service").read_text(), re.M)[1]
+CONF = os.path.join(built.option("prefix") or "", built.option("sysconfdir") or "", "pando/pando.conf")
 CHECK = f"pandod -c {CONF} --check"
 ZOOKEEPERS_DIR = "/tmp/zookeeper"
 MEMBERS = [f"server.{n}=zoo{n}:2888:3888;2181" for n in (1, 2, 3)]
@@ -80,14 +82,29 @@ def is_refused(t, host, text):
         host.logs(text, "-p err")
 
 
-def an_invalid_file_fails_the_start_for_good(t, host):
+@pytest.fixture(scope="module")
+def installed_host():
+    machines.need("systemd-nspawn", "dbus-daemon", "ip", "openssl")
+    with machines.Host("zoo1", machines.borrowed_root(machines.isolate() / "root")) as host:
+        install(host)
+        yield host
+
+
+@pytest.fixture
+def host(installed_host):
+    installed_host.must("systemctl stop pandod; rm -rf /var/lib/pando\n"
+                        "if rm -r /etc/systemd/system/pandod.service.d; then systemctl daemon-reload; fi")
+    return installed_host
+
+
+def test_an_invalid_file_fails_the_start_for_good(t, host):
     configure(host, "tickTime=abc")
     is_refused(t, host, "tickTime")
     t.eq(host.show("SubState"), "failed", "no restart is due")
     expect(t, host.run("pandod --check"), 1, "tickTime")
 
 
-def a_crash_is_followed_by_a_restart(t, host):
+def test_a_crash_is_followed_by_a_restart(t, host):
     configure(host, "unsafeNoFsync=yes", "logFormat=json")
     host.must("systemctl start pandod; pando status")
     shows(host, "standalone")
@@ -97,7 +114,7 @@ def a_crash_is_followed_by_a_restart(t, host):
     until("it is back", lambda: host.show("NRestarts") == "1" and host.show("SubState") == "running")
 
 
-def a_reload_tells_how_it_ended(t, host):
+def test_a_reload_tells_how_it_ended(t, host):
     configure(host, *TLS, "ssl.keyFile=/etc/pando/next.key")
     host.must("cp -p /etc/pando/{server,next}.key; systemctl start pandod; echo torn >/etc/pando/next.key")
     t.eq(host.run("systemctl reload pandod")[0], 1, "with a bad key")
@@ -106,7 +123,7 @@ def a_reload_tells_how_it_ended(t, host):
     shows(host, "standalone; TLS files reloaded")
 
 
-def a_name_on_loopback_is_reported(t, host):
+def test_a_name_on_loopback_is_reported(t, host):
     said = "zoo1 resolves to 127.0.1.1", "quorumListenOnAllIPs"
     configure(host, "serverId=1", *MEMBERS, "httpAddress=zoo1:8181")
     expect(t, host.run(CHECK), 1, *said, "httpAddress: zoo1")
@@ -121,7 +138,7 @@ def a_name_on_loopback_is_reported(t, host):
         expect(t, host.run(CHECK), 0, "is good")
 
 
-def directories_that_the_sandbox_forbids_are_refused(t, host):
+def test_directories_that_the_sandbox_forbids_are_refused(t, host):
     host.must("ln -s /var/tmp /srv/link; install -d -o pando /srv/pando-log /home/pando")
     for key, path, why in (("dataDir", ZOOKEEPERS_DIR, "systemd deletes"),
                            ("dataLogDir", "/var/tmp/log", "systemd deletes"),
@@ -133,7 +150,7 @@ def directories_that_the_sandbox_forbids_are_refused(t, host):
         is_refused(t, host, f"{key} {path}: {why}")
 
 
-def drop_ins_count(t, host):
+def test_drop_ins_count(t, host):
     configure(host, f"dataDir={ZOOKEEPERS_DIR}", "dataLogDir=/srv/log")
     drop_in(host, "PrivateTmp=no", "ReadWritePaths=/tmp /srv/log")
     expect(t, host.run(CHECK), 1, "cannot set the service up")
@@ -154,7 +171,7 @@ def drop_ins_count(t, host):
     is_refused(t, host, "audit.dir /srv/a b: read-only")
 
 
-def a_check_says_whose_view_it_has(t, host):
+def test_a_check_says_whose_view_it_has(t, host):
     configure(host, f"dataDir={ZOOKEEPERS_DIR}")
     expect(t, host.run(f"setpriv --reuid pando {CHECK}"), 0, "needs root")
     expect(t, host.run(f"install -D /usr/local/sbin/pandod '/home/a b/pandod'; '/home/a b'/{CHECK}"), 1, "PrivateTmp")
@@ -162,7 +179,7 @@ def a_check_says_whose_view_it_has(t, host):
     expect(t, host.run(f"systemd-run -qP -p PrivateTmp=yes sh -c '{CHECK} --id 1 || exit'"), 0, "is good")
 
 
-def a_bad_backup_directory_fails_only_the_backup(t, host):
+def test_a_bad_backup_directory_fails_only_the_backup(t, host):
     for path, why in (("/var/tmp/backups", "PrivateTmp"), ("/var/backups/pando", "ReadWritePaths")):
         configure(host, f"backupDir={path}")
         expect(t, host.run(CHECK), 0, "backups will fail", why, "see the warnings")
@@ -170,7 +187,7 @@ def a_bad_backup_directory_fails_only_the_backup(t, host):
         t.ok(why in host.logs(f"backup failed: backupDir {path}", "-p err"), "the reason")
 
 
-def volumes_keep_the_tree(t, host):
+def test_volumes_keep_the_tree(t, host):
     configure(host)
     host.must("mkdir -p /var/lib/pando /srv/volume/lost+found; mount --bind /srv/volume /var/lib/pando")
     keeps_the_tree(t, host)
@@ -179,7 +196,7 @@ def volumes_keep_the_tree(t, host):
     keeps_the_tree(t, host)
 
 
-def every_path_of_the_sample_works_and_is_checked(t, host):
+def test_every_path_of_the_sample_works_and_is_checked(t, host):
     paths = dict(re.findall(r"^#([\w.]+)=(pando-data|/(?:etc|srv|var)/\S+)$", SAMPLE, re.M))
     keys = re.findall(r'USED\("([\w.]+)", [^,]+,\s+PATH,', (ROOT / "daemon/conf/conf_keys.c").read_text())
     t.eq(set(paths), set(keys), "the keys that name a path")
@@ -210,34 +227,10 @@ def every_path_of_the_sample_works_and_is_checked(t, host):
     expect(t, host.run(CHECK), 0, "cannot rewrite it", "cannot read it")
 
 
-def the_data_of_a_dynamic_user_are_taken_over(t, host):
+def test_the_data_of_a_dynamic_user_are_taken_over(t, host):
     configure(host)
     host.must("sed -i /^pando:/d /etc/{passwd,group,shadow,gshadow}")
     drop_in(host, "DynamicUser=yes")
     host.must("systemctl start pandod; pando create /old yes; test -L /var/lib/pando; /install_user.sh /usr/local")
     drop_in(host)
     t.eq(host.must("systemctl restart pandod; pando get /old"), "yes", "the tree")
-
-
-def afresh(t, host, case):
-    host.must("systemctl stop pandod; rm -rf /var/lib/pando\n"
-              "if rm -r /etc/systemd/system/pandod.service.d; then systemctl daemon-reload; fi")
-    case(t, host)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    machines.need("systemd-nspawn", "dbus-daemon", "ip", "openssl")
-    with machines.Host("zoo1", machines.borrowed_root(machines.isolate() / "root")) as host:
-        install(host)
-        for case in (an_invalid_file_fails_the_start_for_good, a_crash_is_followed_by_a_restart,
-                     a_reload_tells_how_it_ended, a_name_on_loopback_is_reported,
-                     directories_that_the_sandbox_forbids_are_refused, drop_ins_count, a_check_says_whose_view_it_has,
-                     a_bad_backup_directory_fails_only_the_backup, volumes_keep_the_tree,
-                     every_path_of_the_sample_works_and_is_checked, the_data_of_a_dynamic_user_are_taken_over):
-            t.run(case.__name__, afresh, host, case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -8,19 +8,13 @@ installed = [pandod_exe, pando_exe, client_lib, recipes_lib, sim_exe]
 
 # An installation in /usr relies on the system's library path; the packages' test covers that.
 if get_option('prefix') != '/usr'
-  test('install', find_program('test_install.sh'), depends: installed, suite: 'install', timeout: 300,
+  test('install', find_program('test_install.sh'), depends: installed, timeout: 300,
     args: [source_root, meson.project_build_root(), get_option('prefix'), get_option('libdir'),
       get_option('prefix') / get_option('sysconfdir')])
 endif
 # These compile everything again.
-test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: ['install', 'ci'], timeout: 300)
-test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'long', 'packages'],
+test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: 'install', timeout: 300)
+test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'long'],
   timeout: 3600, priority: 1)
-test('consumers', find_program('test_consumers.sh'), args: [source_root, pandod_exe], suite: ['install', 'ci', 'slow'],
+test('consumers', find_program('test_consumers.sh'), args: [source_root, pandod_exe], suite: ['install', 'slow'],
   timeout: 900)
-foreach arch : ['amd64', 'arm64']
-  test('archive-' + arch, python, args: [files('test_archive.py'), arch, '--pandod', pandod_exe],
-    suite: ['install', 'long', 'packages'], timeout: 3600)
-endforeach
-test('portable', python, args: [files('test_portable.py'), meson.project_build_root()], depends: installed,
-  suite: ['install', 'ci', 'slow'], timeout: 600)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The archive of tools/package runs in an empty root. Another architecture's runs there under qemu-user."""
 
 import contextlib
@@ -10,18 +9,27 @@ import shutil
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-import shipped  # noqa: E402
-import wires  # noqa: E402
-from command import PATIENCE, expect  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import ensemble
+import pandotest
+import shipped
+from command import PATIENCE, expect
+from terminal import Terminal
+from variants import Variant
+
+OPTIONS = {
+    "arch": "amd64",
+    "archive": None,  # test this file instead of that in build-package/
+}
+pytestmark = [pytest.mark.long, pytest.mark.install, pytest.mark.needs("no instruments")]
+VARIANTS = [
+    Variant("amd64", arch="amd64"),
+    Variant("arm64", arch="arm64"),
+]
 
 CPUS = {"amd64": "x86_64", "arm64": "aarch64"}
 HOSTS = {number: f"zoo{number}.test" for number in (1, 2, 3)}
@@ -72,7 +80,23 @@ def serve_dns(sock):
         sock.sendto(query[:2] + struct.pack(">5H", 0x8180, 1, bool(found), 0, 0) + query[12:] + record, peer)
 
 
-def standalone(t, root):
+@pytest.fixture(scope="module")
+def root(t):
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as work:
+        archive = t.options.archive
+        if not archive:
+            archive, = shipped.build(t.options.arch).glob(f"pando-*-linux-{t.options.arch}.tar.gz")
+            assert subprocess.check_output(["sha256sum", archive.name], cwd=archive.parent) in (
+                archive.parent / "SHA256SUMS").read_bytes()
+        ensemble.must_enter()
+        root = Root(pathlib.Path(work, "root"), archive, CPUS[t.options.arch])
+        with socket.socket(type=socket.SOCK_DGRAM) as dns:
+            dns.bind(("127.0.0.1", 53))
+            threading.Thread(target=serve_dns, args=(dns,), daemon=True).start()
+            yield root
+
+
+def test_standalone(t, root):
     with Server(root, "--data", "/data", "--set", "etcdAddress=127.0.0.1:2379") as server:
         assert server.ready(), server.stderr()
         expect(t, root.run("create", "/kept", "yes"), 0)
@@ -95,7 +119,7 @@ def standalone(t, root):
         expect(t, root.run("--kerberos", "get", "/kept"), 2, "SASL")
 
 
-def readme(t, root):
+def test_readme(t, root):
     text, program = root.file("/share/doc/pando/README").read_text(), root.file("/sbin/pandod").read_bytes()
     versions = dict(re.findall(r"^    (\S+) +(?:\d:)?(\d[\d.]*)", text, re.M))
     for name in "openssl", "sqlite3", "libevent":
@@ -132,7 +156,7 @@ def is_healthy(root, members):
     return root.run(*SECURE, "status")[0] == 0
 
 
-def secure_ensemble(t, root):
+def test_secure_ensemble(t, root):
     expect(t, root.run("setup", "/prod", *HOSTS.values()), 0)
     imitate_rhel(root)
     with contextlib.ExitStack() as stack:
@@ -143,34 +167,3 @@ def secure_ensemble(t, root):
         # By the hosts file, and with the system's CAs.
         expect(t, root.run(*ADMIN, "-s", "local.test", "--tls-name", HOSTS[1], "--linearizable", "get", "/a"), 0,
                "replicated")
-
-
-def add_options(parser):
-    parser.add_argument("arch", choices=CPUS)
-    parser.add_argument("--archive", help="test this file instead of that in build-package/")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as work:
-        archive = t.options.archive
-        if not archive:
-            archive, = shipped.build(t.options.arch).glob(f"pando-*-linux-{t.options.arch}.tar.gz")
-            assert subprocess.check_output(["sha256sum", archive.name], cwd=archive.parent) in (
-                archive.parent / "SHA256SUMS").read_bytes()
-        try:
-            wires.enter()
-        except wires.NotPermitted as why:
-            pandotest.lacks_privilege(str(why))
-        root = Root(pathlib.Path(work, "root"), archive, CPUS[t.options.arch])
-        dns = socket.socket(type=socket.SOCK_DGRAM)
-        dns.bind(("127.0.0.1", 53))
-        threading.Thread(target=serve_dns, args=(dns,), daemon=True).start()
-        t.run("a server keeps its data with no other file in the root", standalone, root)
-        t.run("the README names the libraries that are linked in", readme, root)
-        t.run("a secure ensemble finds its members by name, and loads nothing of the host", secure_ensemble, root)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""test_portable.py BUILD_DIR: everything that is installed compiles with musl and for aarch64, and needs no
+"""Everything that is installed compiles with musl and for aarch64, and needs no
 glibc function newer than the oldest supported release."""
 import glob
 import json
@@ -8,12 +7,16 @@ import re
 import shlex
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib/python"))
+import pytest
 
+import built
 import pandotest
+
+pytestmark = [pytest.mark.slow, pytest.mark.install, pytest.mark.needs("no instruments")]
+INSTALLED = [built.library("libclient", "pando"), built.library("recipes", "pando-recipes"),
+             built.target("tests/sim/sim")]
 
 # clang's name for each platform, and the headers of its C library.
 PLATFORMS = {"x86_64-linux-musl": "/usr/include/x86_64-linux-musl",
@@ -78,7 +81,8 @@ def new_glibc_symbols(target):
             yield "%s calls %s, which needs glibc %s.%s" % (os.path.basename(target), name, major, minor)
 
 
-def main(build):
+def test_portable():
+    build = str(built.DIRECTORY)
     if shutil.which("clang-22") is None or not all(map(os.path.isdir, PLATFORMS.values())):
         pandotest.skip("clang-22, musl-dev or libc6-dev-arm64-cross is not installed")
     targets = installed_targets(build)
@@ -89,11 +93,4 @@ def main(build):
         link_third_party_headers(include)
         for platform in PLATFORMS:
             problems += compile_errors(build, groups, platform, include)
-    for problem in problems:
-        print(problem)
-    print("%d files, %d problems" % (sum(map(len, groups.values())), len(problems)))
-    return 1 if problems else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main(os.path.abspath(sys.argv[1])))
+    assert not problems, "\n".join(problems)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Administers an ensemble from `pando setup` while the applications of tests/lib/python/attached.py use it.
 
 It runs each line of commands.txt twice, and fails if a command of `pando help all` has no line."""
@@ -6,17 +5,24 @@ It runs each line of commands.txt twice, and fails if a command of `pando help a
 import pathlib
 import re
 import shlex
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python")]
+import pytest
 
-import attached  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
+import attached
+import ensemble
+import pandotest
+from command import expect, pando
+from variants import Variant
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+OPTIONS = {"long": False}  # also the cases that wait
+pytestmark = [pytest.mark.long, pytest.mark.interop, pytest.mark.needs("etcd")]
+VARIANTS = [
+    Variant("plain"),
+    Variant("long", long=True),
+]
 
 
 def read_steps():
@@ -31,7 +37,26 @@ def read_steps():
     return sections
 
 
-def no_command_is_left_out(t):
+@pytest.fixture(scope="module")
+def shared(t):
+    attached.need()
+    ensemble.must_enter()
+    settings = ["audit.enable=true", "audit.keyFile=/etc/pando/backup.key"]
+    with pandotest.Shared(t, lambda: attached.deployed(t, hosts=4, settings=settings, scheduler=True)) as shared:
+        yield shared
+
+
+@pytest.fixture
+def d(shared):
+    return shared.get()[0]
+
+
+@pytest.fixture
+def apps(shared):
+    return shared.get()[1]
+
+
+def test_no_command_is_left_out(t):
     names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
     t.ok({"ls", "user passwd", "version"} < set(names), f"the command table: {names}")
     scripts = "\n".join(script for steps in read_steps().values() for script, _ in steps)
@@ -40,7 +65,8 @@ def no_command_is_left_out(t):
     t.eq(sorted(set(names) - set(used)), [], "commands without a line in tests/interop/commands.txt")
 
 
-def run_twice(t, d, apps, steps):
+@pytest.mark.parametrize_by("steps", lambda _: read_steps())
+def test_commands_twice(t, d, apps, steps):
     with d[1].client() as client:
         start = client.call("set", "/", b"").zxid
         client.close_session()
@@ -54,7 +80,15 @@ def run_twice(t, d, apps, steps):
             apps.glance(f"run {run} of `{script}`")
 
 
-def standbys_take_over(t, d, apps):
+def test_warns_of_a_latch(t, d, apps):
+    """Nobody watches the last node in line, so this write is harmless."""
+    curator, kazoo = (apps.elections[name].queue() for name in ("curator", "kazoo"))
+    for verb in "set", "put":
+        expect(t, d.shell(f"pando {verb} /shop/curator/election/{curator[-1]} x"), 0, "LeaderLatch")
+    t.eq(d.run(f"pando set /shop/kazoo/election/{kazoo[0]} x"), "", "kazoo watches again")
+
+
+def test_standbys_take_over(t, d, apps):
     if t.options.long:  # a lease that can no longer be renewed still lasts for its TTL
         time.sleep(apps.target.timeout_s)
     apps.check("all commands")
@@ -62,7 +96,7 @@ def standbys_take_over(t, d, apps):
     apps.hand_over()
 
 
-def add_with_a_client_port(t, d, apps):
+def test_add_with_a_client_port(t, d, apps):
     servers = apps.curators_servers()
     d.run(f"pando setup prod {d[4].host}")
     d[4].install().start()
@@ -77,15 +111,8 @@ def add_with_a_client_port(t, d, apps):
         apps.glance("members --remove")
 
 
-def warns_of_a_latch(t, d, apps):
-    """Nobody watches the last node in line, so this write is harmless."""
-    curator, kazoo = (apps.elections[name].queue() for name in ("curator", "kazoo"))
-    for verb in "set", "put":
-        expect(t, d.shell(f"pando {verb} /shop/curator/election/{curator[-1]} x"), 0, "LeaderLatch")
-    t.eq(d.run(f"pando set /shop/kazoo/election/{kazoo[0]} x"), "", "kazoo watches again")
-
-
-def notices_harm(t, d, apps):
+@pytest.mark.when(long=True)
+def test_notices_harm(t, d, apps):
     """The fixture's own test."""
     for script, complaint in (
             ("pando revoke /shop/elect; while pando check $node; do sleep 0.1; done", "elect: "),
@@ -100,26 +127,3 @@ def notices_harm(t, d, apps):
         except AssertionError as error:
             t.ok(complaint in str(error), str(error))
         apps.check(script, sessions_end=True, back_to=0)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--long", action="store_true", help="also the cases that wait")))
-    attached.need()
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    t.run("no command is left out", no_command_is_left_out)
-    settings = ["audit.enable=true", "audit.keyFile=/etc/pando/backup.key"]
-    tests = [*(("commands: " + name, run_twice, steps) for name, steps in read_steps().items()),
-             ("a write to a LeaderLatch's node is warned of", warns_of_a_latch),
-             ("the standbys still take over", standbys_take_over),
-             ("a member is added with a client port, which the others lack", add_with_a_client_port)]
-    if t.options.long:
-        tests.append(("harm is noticed, and the applications recover from it", notices_harm))
-    attached.run_in_turn(t, tests, hosts=4, settings=settings, scheduler=True)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,20 +1,18 @@
-#!/usr/bin/env python3
 """The guide's programs live through the events of a year: new passwords and certificates, a deployment, a long outage,
 a restore and a promotion.
 
 After each, one of them must lead within a minute, the cron line must run once, and the standby must be able to take
 over. Only their supervisors restart them."""
 
-import pathlib
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import attached  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
+import attached
+import ensemble
+import pandotest
+
+pytestmark = [pytest.mark.long, pytest.mark.interop, pytest.mark.needs("etcd")]
 
 # Longer than every session, and than the ten seconds for which pando bears a refusal.
 OUTLASTS_S = attached.Target.timeout_s + 5
@@ -110,28 +108,28 @@ def revoked_certificate(t, d, apps):
     recovers(t, d, apps, "a revocation")
 
 
-WITH_PASSWORD = [("a new password", new_password, 0),
-                 ("a new password that reaches the hosts late", new_password, OUTLASTS_S),
-                 ("a new password with --keep-old", gradual_password),
-                 ("a deployment", deployment),
-                 ("an outage that outlasts all sessions", outage),
-                 ("a restore", new_ensemble, "$pandod --set-aside $data; $pandod --restore saved"),
-                 ("a promotion", new_ensemble, "$pandod --new-ensemble $data")]
-WITH_CERTIFICATE = [("a renewed certificate", renewed_certificate), ("a revoked certificate", revoked_certificate)]
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
+@pytest.fixture(scope="module")
+def shared(t):
     attached.need()
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
+    ensemble.must_enter()
     # etcdctl takes its credentials only once, and is not one of the guide's programs.
-    target = {"scheduler": True, "etcd": None}
-    attached.run_in_turn(t, WITH_PASSWORD, **target)
-    attached.run_in_turn(t, WITH_CERTIFICATE, certificate=True, **target)
-    t.finish()
+    with pandotest.Shared(t, lambda **login: attached.deployed(t, scheduler=True, etcd=None, **login)) as shared:
+        yield shared
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("event, arguments", [
+    pytest.param(new_password, [0], id="a new password"),
+    pytest.param(new_password, [OUTLASTS_S], id="a new password that reaches the hosts late"),
+    pytest.param(gradual_password, [], id="a new password with --keep-old"),
+    pytest.param(deployment, [], id="a deployment"),
+    pytest.param(outage, [], id="an outage that outlasts all sessions"),
+    pytest.param(new_ensemble, ["$pandod --set-aside $data; $pandod --restore saved"], id="a restore"),
+    pytest.param(new_ensemble, ["$pandod --new-ensemble $data"], id="a promotion"),
+])
+def test_with_a_password(t, shared, event, arguments):
+    event(t, *shared.get(), *arguments)
+
+
+@pytest.mark.parametrize("event", [renewed_certificate, revoked_certificate])
+def test_with_a_certificate(t, shared, event):
+    event(t, *shared.get(certificate=True))

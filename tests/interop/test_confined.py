@@ -1,20 +1,20 @@
-#!/usr/bin/env python3
 """All protections at once: three members, TLS, a required SASL login and enforced roles, with Curator as the client."""
 
 import os
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import command
+import jvm
+import pandotest
+import pki
+from ensemble import Ensemble
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+pytestmark = [pytest.mark.interop, pytest.mark.jars, pytest.mark.needs("sasl")]
 
 JAAS = "java.security.auth.login.config"
 LOGINS = """
@@ -34,7 +34,22 @@ def start_curator(folder, ca, hosts):
                             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
 
 
-def confined(t, folder):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    lacking = jvm.missing("curator")
+    if lacking:
+        pandotest.skip("needs " + lacking)
+    os.umask(0o077)
+
+
+@pytest.fixture(scope="module")
+def folder():
+    with tempfile.TemporaryDirectory(prefix="pando-confined-") as folder:
+        yield folder
+
+
+def test_confined(t, folder):
+    """Curator stays within the role of its SASL login."""
     ca = pki.CA(folder)
     jaas, password = os.path.join(folder, "jaas.conf"), os.path.join(folder, "password")
     pki.write(jaas, LOGINS.encode())
@@ -65,19 +80,3 @@ def confined(t, folder):
                      "its watch fires after a rolling restart")
             finally:
                 curator.kill()
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    lacking = jvm.missing("curator")
-    if lacking:
-        pandotest.skip("needs " + lacking)
-    os.umask(0o077)
-    runner = pandotest.Runner(options, server_class)
-    with tempfile.TemporaryDirectory(prefix="pando-confined-") as folder:
-        runner.run("Curator stays within the role of its SASL login", confined, folder)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,28 +1,21 @@
-#!/usr/bin/env python3
 """py-consul and Patroni's Consul store (without a PostgreSQL) on three members, whose leader is killed meanwhile.
 With --consul the members are real ones."""
 
 import concurrent.futures
 import contextlib
 import logging
-import pathlib
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import consul
+import pytest
+from patroni.dcs import get_dcs
 
-import consul_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from consul_cluster import PATIENCE  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import consul_cluster
+import web
+from consul_cluster import PATIENCE
+from pandotest import wait_until
 
-try:
-    import consul
-    from patroni.dcs import get_dcs
-except ImportError as missing:
-    pandotest.skip(str(missing))
+pytestmark = pytest.mark.interop
 
 
 def client_of(member):
@@ -56,7 +49,13 @@ def keys(t, c):
     t.ok(c.status.leader() in c.status.peers() and len(c.status.peers()) == 3, "the leader is one of three")
 
 
-def across_a_failover(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    logging.disable()  # Patroni logs each lock that it does not get
+
+
+def test_across_a_failover(t):
+    """py-consul and Patroni."""
     with consul_cluster.start(t) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         first, second = (member for member in cluster if member is not cluster.wait_leader())
         c, other = client_of(first), client_of(second)
@@ -91,14 +90,3 @@ def across_a_failover(t):
         wait_until(one.attempt_to_acquire_leader, "a failover when the new leader stops renewing", PATIENCE, pause=0.2)
         t.ok(time.monotonic() - began >= 20, "the key is not lost early")
         t.ok(one.delete_cluster() and c.kv.get("service/", recurse=True)[1] is None, "the cluster is removed")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, consul_cluster.add_option))
-    logging.disable()  # Patroni logs each lock that it does not get
-    t.run("python3-consul and Patroni", across_a_failover)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The same random requests to pandod and to Debian's ZooKeeper; every answer and event has to be the same.
 
 Several sessions take turns: one sends a batch and reads its answers, then the next. So both servers apply the
@@ -7,24 +6,31 @@ codes and every field of the answers; of zxids only their order, since the two s
 times that they are those of their zxids. Where pandod means to differ, ACCEPTED says so, with the words under which
 the manual explains it.
 
-    tests/interop/test_differential.py --requests 300000 --seed 7
+    pytest tests/interop/test_differential.py --set requests=300000 --set seed=7
 """
 
 import bisect
 import collections
-import os
 import random
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import zk_sequence  # noqa: E402
-import zkwire  # noqa: E402
-from zkwire import Event, Stat  # noqa: E402
+import pandotest
+import zk_sequence
+import zkwire
+from variants import Variant
+from zkwire import Event, Stat
+
+OPTIONS = {
+    "requests": 15000,  # how many
+    "seed": 1,  # of the sequence
+}
+pytestmark = pytest.mark.interop
+VARIANTS = [
+    Variant("plain", pytest.mark.jars, pytest.mark.gate(stage="apps")),
+    Variant("long", pytest.mark.long, requests=1000000, seed=2),
+]
 
 SESSIONS = 5
 # Nobody's session expires because the machine stood still.
@@ -268,7 +274,15 @@ class Comparison:
             self.batch(number, requests)
 
 
-def differential(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if pandotest.ZooKeeper.missing():
+        pandotest.skip("ZooKeeper needs %s" % pandotest.ZooKeeper.missing())
+    t.options.real = {}
+
+
+def test_differential(t):
+    """The same answers and events as ZooKeeper's."""
     begun = time.monotonic()
     with pandotest.ZooKeeper(dict(SETTINGS, forceSync="no", **t.options.real)) as real:
         with t.server(dict(SETTINGS, existsNeedsRead="yes" if real.minor() >= 9 else "no")) as pando:
@@ -281,22 +295,3 @@ def differential(t):
             for (name, err), count in sorted(c.codes.items()):
                 print("# %8d %s %d" % (count, name, err))
             t.eq(c.differences, 0, "differences")
-
-
-def options(parser):
-    parser.add_argument("--requests", type=int, default=15000, help="how many (default: 15000)")
-    parser.add_argument("--seed", type=int, default=1, help="of the sequence (default: 1)")
-
-
-def main():
-    if pandotest.ZooKeeper.missing():
-        pandotest.skip("ZooKeeper needs %s" % pandotest.ZooKeeper.missing())
-    given, server_class = pandotest.arguments(__doc__, options)
-    given.real = {}
-    runner = pandotest.Runner(given, server_class)
-    runner.run("the same answers and events as ZooKeeper's", differential)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The client libraries and shells of all three protocols go through tests/lib/python/drill.py together. With
 --zookeeper, --etcd or --consul, that server's clients do so on real members.
 
@@ -13,18 +12,31 @@ import subprocess
 import sys
 import tempfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python")]
+import pytest
 
-import attached  # noqa: E402
-import drill  # noqa: E402
-import etcd_cluster  # noqa: E402
-import golang  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from programs import Service  # noqa: E402
+import attached
+import built
+import drill
+import etcd_cluster
+import golang
+import jvm
+import pandotest
+from consul_cluster import b64
+from programs import Service
+from variants import Variant
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+OPTIONS = {"outage": 20}  # without a quorum
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("full", pytest.mark.apps),
+    Variant("plain", pytest.mark.long, pytest.mark.interop, outage=6.0),
+    Variant("etcd", pytest.mark.apps, etcd=True),
+    Variant("consul", pytest.mark.apps, consul=True),
+    Variant("zookeeper", pytest.mark.apps, zookeeper=True),
+]
+ZK_WATCHER = built.target("tests/interop/zk_watcher")
 
 PYTHON = [sys.executable, "-B", HERE / "drill/clients.py"]
 
@@ -127,7 +139,7 @@ class Clients:
 def zookeeper_checks(clients, cluster, folder):
     return {"go-zookeeper": clients.contenders(
                 "/go", [golang.build(HERE / "drill/go_zookeeper.go", folder), cluster.hosts]),
-            "libzookeeper_mt": clients.watcher("/c", [os.environ["PANDO_ZK_WATCHER"], cluster.hosts]),
+            "libzookeeper_mt": clients.watcher("/c", [ZK_WATCHER, cluster.hosts]),
             "zkCli": clients.zkcli()}
 
 
@@ -159,20 +171,20 @@ def attached_checks(site, stack):
     return {"the attached applications": check}
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
+@pytest.fixture(scope="module")
+def drilled(t):
     attached.need()
     golang.need(HERE / "drill/clientv3.go", HERE / "drill/go_zookeeper.go")
-    if "PANDO_ZK_WATCHER" not in os.environ:
+    if not os.path.exists(ZK_WATCHER):
         pandotest.skip("the drill needs the package libzookeeper-mt-dev")
     makers = {"zookeeper": zookeeper_checks, "etcd": etcd_checks, "consul": consul_checks}
     with drill.start(t) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
         checks = attached_checks(site, stack)
         for protocol in site.protocols:
             checks.update(makers[protocol](Clients(site, stack, protocol), site.cluster, folder))
-        drill.run(t, site, checks)
-    t.finish()
+        yield drill.Drill(site, checks)
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("fault", drill.FAULTS)
+def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)

@@ -1,26 +1,28 @@
-#!/usr/bin/env python3
 """Sends etcd and pandod the same random user, role and auth commands, and compares who can then do what."""
 
 import contextlib
-import pathlib
 import random
 import re
 import shlex
 import socket
-import sys
 import tempfile
 import types
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from grpc_wire import Connection, framed  # noqa: E402
-from logins import SUPER_DIGEST  # noqa: E402
-from roles import SETTINGS, run_as  # noqa: E402
+import etcd_cluster
+import pandotest
+import pki
+import web
+from grpc_wire import Connection, framed
+from logins import SUPER_DIGEST
+from roles import SETTINGS, run_as
+
+OPTIONS = {
+    "seeds": [1],  # one sequence for each
+    "commands": 30,  # in a sequence
+}
+pytestmark = [pytest.mark.slow, pytest.mark.interop, pytest.mark.needs("etcd")]
 
 USERS, ROLES = ("ann", "bob"), ("r", "s")
 # Their first keys differ, since etcd can fail to replace one of two permissions that share theirs.
@@ -207,24 +209,20 @@ def sequence(t, commands, *tls):
         t.ok(pair.allowed, "somebody had a part of the keys")
 
 
-def add_options(parser):
-    parser.add_argument("--seeds", type=int, nargs="+", default=[1], help="one sequence for each")
-    parser.add_argument("--commands", type=int, default=30, help="in a sequence")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
+@pytest.fixture(scope="module")
+def tls():
     etcd_cluster.need(etcd="etcd-server", etcdctl="etcd-client")
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
         certificates = {name: ca.client(name, subject="/O=shop/CN=" + name) for name in USERS}
-        tls = ca, ca.member("server"), {**certificates, None: ca.client("nobody", subject="/O=x,CN=ann")}
-        runner.run("rare commands", sequence, RARE, *tls)
-        for seed in runner.options.seeds:
-            rng = random.Random(seed)
-            runner.run("seed %d" % seed, sequence, [draw(rng) for _ in range(runner.options.commands)], *tls)
-    runner.finish()
+        yield ca, ca.member("server"), {**certificates, None: ca.client("nobody", subject="/O=x,CN=ann")}
 
 
-if __name__ == "__main__":
-    main()
+def test_rare_commands(t, tls):
+    sequence(t, RARE, *tls)
+
+
+@pytest.mark.parametrize_by("seed", lambda options: {f"seed {seed}": seed for seed in options.seeds})
+def test_random_commands(t, tls, seed):
+    rng = random.Random(seed)
+    sequence(t, [draw(rng) for _ in range(t.options.commands)], *tls)

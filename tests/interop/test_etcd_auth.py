@@ -1,24 +1,21 @@
-#!/usr/bin/env python3
 """etcdctl manages users and roles, with Debian's etcd as the judge; and grpc-proxy before a closed ensemble."""
 
-import pathlib
 import re
 import shlex
-import sys
 import tempfile
 import types
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python")]
+import pytest
 
-import etcd_cluster  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from command import expect, pando  # noqa: E402
-from programs import Service  # noqa: E402
-from roles import SETTINGS, run_as  # noqa: E402
+import etcd_cluster
+import logins
+import pandotest
+import web
+from command import expect, pando
+from programs import Service
+from roles import SETTINGS, run_as
+
+pytestmark = [pytest.mark.interop, pytest.mark.gate(stage="address"), pytest.mark.needs("etcd")]
 
 # Who runs each line; the administrator unless it says otherwise.
 INSTALLER = """
@@ -83,7 +80,12 @@ def etcdctl(server, line, user="root:secret"):
     return status, out + re.sub(r"(?m)^\{.*\n", "", err)
 
 
-def an_installer(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcd="etcd-server", etcdctl="etcd-client")
+
+
+def test_an_installer(t):
     with etcd_cluster.pandod(SETTINGS) as ours, etcd_cluster.Etcd(["--bcrypt-cost", "4"]) as real:
         for line in INSTALLER.strip().splitlines():
             words = line.split(" ", 1)[::-1] if line.startswith("app:") else [line]
@@ -93,7 +95,7 @@ def an_installer(t):
              "the same roles")
 
 
-def a_plain_root_and_a_reader(t):
+def test_a_plain_root_and_a_reader(t):
     """Here root is not the super user, who administers pandod in its place."""
     with etcd_cluster.pandod({logins.SUPER_DIGEST: logins.digest_id("admin:pw")}) as ours, \
             etcd_cluster.Etcd(["--bcrypt-cost", "4"]) as real:
@@ -123,7 +125,7 @@ def a_reader(t, server):
         observer.wait_until(lambda: "alpha" in observer.output.lines, "the leader")
 
 
-def its_bounds(t):
+def test_its_bounds(t):
     with etcd_cluster.pandod(SETTINGS) as server:
         for line in "user list", "user add eve:pw", "auth enable":
             expect(t, etcdctl(server, line, None), 1, "only the super user")
@@ -147,7 +149,7 @@ def its_bounds(t):
             expect(t, etcdctl(server, line), 1, "pando: ")
 
 
-def proxies(t):
+def test_proxies(t):
     with tempfile.TemporaryDirectory() as folder:
         for line in "init prod", "issue prod server --member 127.0.0.1", "issue prod proxy --no-cn":
             expect(t, pando("cert", *line.split(), cwd=folder), 0)
@@ -177,15 +179,3 @@ def proxies(t):
             proxy.wait_until(lambda: left() < 598, "the lease to run down")
             run_as(t, server.hosts, "access bind shop x509:O=proxy")
             pandotest.wait_until(renews, "a renewal", pause=2)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    etcd_cluster.need(etcd="etcd-server", etcdctl="etcd-client")
-    for case in an_installer, a_plain_root_and_a_reader, its_bounds, proxies:
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """etcd's clients on three members, whose leader is killed meanwhile: etcdctl, the Go client with its recipes,
 python-etcd3, etcd3gw, and Patroni's etcd3 store (without a PostgreSQL). With --etcd the members are real ones."""
 
@@ -10,31 +9,33 @@ import pathlib
 import queue
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 
+import etcd3gw.watch
+import grpc
+import patroni.dcs.etcd3  # noqa: F401
+import pytest
+from patroni.dcs import get_dcs
+from patroni.exceptions import DCSError
+
+import etcd_cluster
+import golang
+import registries
+import zkwire
+from etcd_cluster import PATIENCE, etcdctl, etcdctl_json, try_etcdctl
+from pandotest import wait_until
+from programs import Service
+from python_etcd3 import etcd3
+from variants import Variant
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python")]
 
-import etcd_cluster  # noqa: E402
-import golang  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from etcd_cluster import PATIENCE, etcdctl, etcdctl_json, try_etcdctl  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from programs import Service  # noqa: E402
-
-try:
-    import etcd3gw.watch
-    import grpc
-    from patroni.dcs import get_dcs
-    from patroni.exceptions import DCSError
-    import patroni.dcs.etcd3  # noqa: F401
-    from python_etcd3 import etcd3
-except ImportError as missing:
-    pandotest.skip(str(missing))
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.interop),
+    Variant("etcd-3.7", pytest.mark.apps, prepare=lambda: registries.prefer("etcd-3.7")),
+]
 
 
 class Etcdctl(Service):
@@ -60,7 +61,26 @@ def count(cluster, prefix):
     return etcdctl_json(cluster, "get", "--prefix", prefix).get("count", 0)
 
 
-def etcdctl_keys(t, cluster):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcdctl="etcd-client")
+    golang.need(HERE / "etcd_client.go")
+    logging.disable()  # Patroni logs each connection that breaks
+
+
+@pytest.fixture(scope="module")
+def members(t):
+    with etcd_cluster.start(t) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster(members):
+    members.mend()
+    return members
+
+
+def test_etcdctl_keys(t, cluster):
     first = etcdctl_json(cluster, "put", "/app/colour", "blue")["header"]["revision"]
     lease = etcdctl(cluster, "lease", "grant", 600).split()[1]
     etcdctl(cluster, "put", "--lease", lease, "/app/web", "up")
@@ -87,7 +107,7 @@ def etcdctl_keys(t, cluster):
         t.ok(status != 0 and "required revision has been compacted" in error, "%s before that: %s" % (command, error))
 
 
-def etcdctl_cluster(t, cluster):
+def test_etcdctl_cluster(t, cluster):
     def listed():
         members = etcdctl_json(cluster, "member", "list")["members"]
         return {url: member["ID"] for member in members for url in member.get("clientURLs", ())}
@@ -103,7 +123,7 @@ def etcdctl_cluster(t, cluster):
              (ids["http://" + member.endpoint], ids["http://" + cluster.wait_leader().endpoint]), "it and the leader")
 
 
-def etcdctl_lock_and_elect(t, cluster):
+def test_etcdctl_lock_and_elect(t, cluster):
     with contextlib.ExitStack() as stack:
         def start(*words):
             return stack.enter_context(Etcdctl(cluster, *words))
@@ -124,7 +144,7 @@ def etcdctl_lock_and_elect(t, cluster):
         t.eq((candidate.wait_lines(2)[1], observer.wait_lines(4)[3]), ("beta", "beta"), "the next leader")
 
 
-def go_recipes(t, cluster):
+def test_go_recipes(t, cluster):
     with tempfile.TemporaryDirectory() as directory, Service(
             [golang.build(HERE / "etcd_client.go", directory), cluster.endpoints],
             stdin=subprocess.PIPE, env=etcd_cluster.environment()) as program:
@@ -144,24 +164,7 @@ def python_client(member):
                         grpc_options=[("grpc.enable_http_proxy", 0)])
 
 
-def python_etcd3_without_watch(t):
-    """This client ignores `canceled`, so only the stream's end tells it."""
-    with etcd_cluster.pandod({"maxWatchBytesPerConnection": 4096}) as server, python_client(server) as client:
-        responses = queue.Queue()
-        client.put("/a", "1")
-        try:
-            outcome = client.add_watch_callback("x" * 5000, responses.put)
-        except grpc.RpcError as error:
-            outcome = error.code()
-        t.eq(outcome, grpc.StatusCode.RESOURCE_EXHAUSTED, "a watch above the limit")
-        client.add_watch_callback("/a", responses.put)
-        with server.client() as zk:
-            zk.must("set_acl", "/etcd/a=", zkwire.acl_world(zkwire.WRITE))
-            zk.must("set", "/etcd/a=", b"2")
-        t.eq(responses.get(timeout=PATIENCE).code(), grpc.StatusCode.PERMISSION_DENIED, "one that has lost its right")
-
-
-def python_etcd3(t, cluster):
+def test_python_etcd3(t, cluster):
     """This client has one endpoint, so it is a follower's, and its streams must outlive the leader."""
     leader = cluster.wait_leader()
     member = next(other for other in cluster if other is not leader)
@@ -191,7 +194,7 @@ def python_etcd3(t, cluster):
         t.eq(list(client.status().leader.client_urls), ["http://" + cluster.wait_leader().endpoint], "the leader")
 
 
-def openstack_etcd3gw(t, cluster):
+def test_openstack_etcd3gw(t, cluster):
     """This client takes each HTTP chunk for one reply, and its watch goes silent if that does not parse."""
     def events(number):
         return [(event["kv"]["key"].decode(), event["kv"].get("value", b"").decode())
@@ -219,15 +222,7 @@ def openstack_etcd3gw(t, cluster):
         watcher.stop()
 
 
-def eventually(condition, what):
-    """Patroni tries again in its next cycle when its store fails."""
-    def holds():
-        with contextlib.suppress(DCSError):
-            return condition()
-    return wait_until(holds, what, PATIENCE, pause=0.1)
-
-
-def patroni_store(t, cluster):
+def test_patroni_store(t, cluster):
     """What two Patroni nodes do to their store: bootstrap, a race for the leader key, a switchover, a failover."""
     def node(name):
         return get_dcs({"scope": "db", "namespace": "/service/", "name": name, "ttl": 600, "loop_wait": 1,
@@ -265,7 +260,34 @@ def patroni_store(t, cluster):
     t.eq(count(cluster, "/service/"), 0, "its keys")
 
 
-def patroni_without_past(t):
+def eventually(condition, what):
+    """Patroni tries again in its next cycle when its store fails."""
+    def holds():
+        with contextlib.suppress(DCSError):
+            return condition()
+    return wait_until(holds, what, PATIENCE, pause=0.1)
+
+
+def test_python_etcd3_without_watch(t):
+    """Python etcd3 without its watch.
+
+    This client ignores `canceled`, so only the stream's end tells it."""
+    with etcd_cluster.pandod({"maxWatchBytesPerConnection": 4096}) as server, python_client(server) as client:
+        responses = queue.Queue()
+        client.put("/a", "1")
+        try:
+            outcome = client.add_watch_callback("x" * 5000, responses.put)
+        except grpc.RpcError as error:
+            outcome = error.code()
+        t.eq(outcome, grpc.StatusCode.RESOURCE_EXHAUSTED, "a watch above the limit")
+        client.add_watch_callback("/a", responses.put)
+        with server.client() as zk:
+            zk.must("set_acl", "/etcd/a=", zkwire.acl_world(zkwire.WRITE))
+            zk.must("set", "/etcd/a=", b"2")
+        t.eq(responses.get(timeout=PATIENCE).code(), grpc.StatusCode.PERMISSION_DENIED, "one that has lost its right")
+
+
+def test_patroni_without_past(t):
     """Patroni watches from the revision that it has read, which this server has forgotten by its restart."""
     with etcd_cluster.pandod({"keyArchiveBytes": 0}) as server:
         etcdctl(server, "put", "/service/db/leader", "one")
@@ -276,27 +298,3 @@ def patroni_without_past(t):
         t.eq(eventually(store.get_cluster, "the cluster").leader.name, "one", "the first leader")
         etcdctl(server, "put", "/service/db/leader", "two")
         eventually(lambda: store.get_cluster().leader.name == "two", "the new leader")
-
-
-def on_all_members(t, test, cluster):
-    cluster.mend()
-    test(t, cluster)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
-    etcd_cluster.need(etcdctl="etcd-client")
-    golang.need(HERE / "etcd_client.go")
-    logging.disable()  # Patroni logs each connection that breaks
-    with etcd_cluster.start(t) as cluster:
-        # Patroni is last, since its threads cannot be stopped.
-        for test in (etcdctl_keys, etcdctl_cluster, etcdctl_lock_and_elect, go_recipes, python_etcd3,
-                     openstack_etcd3gw, patroni_store):
-            t.run(test.__name__.replace("_", " "), on_all_members, test, cluster)
-    t.run("python etcd3 without its watch", python_etcd3_without_watch)
-    t.run("patroni without past", patroni_without_past)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The same random requests to pandod and to Debian's etcd, over gRPC and the gateway; every reply and event has to be
 the same.
 
@@ -6,24 +5,33 @@ The requests are sent one at a time, so both servers apply them in one order. pa
 compared by rank: its nth revision stands for etcd's revision n. Where pandod means to differ, ACCEPTED says why. With
 --etcd a second etcd takes pandod's place, which tests this test.
 
-    tests/interop/test_etcd_differential.py --requests 100000 --seed 7
+    pytest tests/interop/test_etcd_differential.py --set requests=100000 --set seed=7
 """
 
 import collections
 import contextlib
 import copy
-import pathlib
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import etcd_calls  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from etcd_calls import Gateway, Grpc, Refused  # noqa: E402
-from etcd_sequence import BOUNDS, TARGETS, Sequence  # noqa: E402
+import apps
+import etcd_calls
+import etcd_cluster
+import pandotest
+import registries
+from etcd_calls import Gateway, Grpc, Refused
+from etcd_sequence import BOUNDS, TARGETS, Sequence
+from variants import Variant
+
+OPTIONS = {"requests": 4000, "seed": 1}
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.interop),
+    Variant("etcd-3.7", pytest.mark.apps, prepare=lambda: registries.prefer("etcd-3.7")),
+    Variant("etcd-3.5", pytest.mark.apps, pytest.mark.gate(stage="apps"), prepare=lambda: apps.prefer("etcd")),
+    Variant("long", pytest.mark.long, pytest.mark.interop, requests=100000, seed=2),
+]
 
 ACCEPTED = {
     "past in write": "A transaction that can write may not read a past revision: members remember different pasts.",
@@ -375,7 +383,12 @@ class Comparison:
         self.request("gRPC", "Range", EVERYTHING)
 
 
-def random_requests(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcd="etcd-server")
+
+
+def test_random_requests(t):
     with contextlib.ExitStack() as stack:
         c = Comparison(t, stack, t.options.seed)
         for _ in range(t.options.requests):
@@ -390,7 +403,11 @@ def put(key, **fields):
     return {"request_put": {"key": key, **fields}}
 
 
-def edges(t, api):
+@pytest.mark.parametrize("api", [
+    pytest.param("gRPC", id="edges over gRPC"),
+    pytest.param("gateway", id="edges over gateway"),
+])
+def test_edges(t, api):
     """What random requests hardly meet: an empty keyspace, limits, malformed requests, and leases that end."""
     with contextlib.ExitStack() as stack:
         c = Comparison(t, stack, 0)
@@ -446,22 +463,3 @@ def lease_expires(c, api):
         for pair in (pair for response in watch.responses for e in response.events for pair in (e.kv, e.prev_kv)):
             if pair.lease == watch.lease:
                 pair.lease = 1
-
-
-def more_options(parser):
-    etcd_cluster.add_option(parser)
-    parser.add_argument("--requests", type=int, default=4000)
-    parser.add_argument("--seed", type=int, default=1)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more_options))
-    etcd_cluster.need(etcd="etcd-server")
-    for api in "gRPC", "gateway":
-        t.run("edges over " + api, edges, api)
-    t.run("random requests", random_requests)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,20 +1,23 @@
-#!/usr/bin/env python3
 """Unusual headers, methods, encodings and sizes, to pandod and to a real etcd. pandod must serve whatever etcd serves,
 with the same result. Requests that are listed as bad must fail at both."""
 
 import base64
 import gzip
 import json
-import pathlib
-import sys
 import types
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from grpc_wire import Connection, Http2Port, encode, framed  # noqa: E402
+import apps
+import etcd_cluster
+from grpc_wire import Connection, Http2Port, encode, framed
+from variants import Variant
+
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.interop),
+    Variant("etcd-3.5", pytest.mark.apps, prepare=lambda: apps.prefer("etcd")),
+]
 
 PUT = "/etcdserverpb.KV/Put"
 BYTES = bytes(range(256)) * 7
@@ -31,7 +34,26 @@ def compare(t, servers, attempt, cases, bad=()):
     t.ok(served > len(cases) / 3, "etcd has served only %d of %d" % (served, len(cases)))
 
 
-def grpc_headers(t, servers):
+over_both_versions = pytest.mark.parametrize("servers", ["as usual", "over HTTP/2"], indirect=True)
+
+
+@pytest.fixture(scope="module")
+def pair():
+    etcd_cluster.need(etcd="etcd-server")
+    with etcd_cluster.Etcd() as etcd, etcd_cluster.wait_healthy(etcd_cluster.pandod()) as pando:
+        yield etcd, pando
+
+
+@pytest.fixture
+def servers(pair, request):
+    etcd, pando = pair
+    # Without TLS, etcd has its gateway only over HTTP/1.1.
+    if getattr(request, "param", None) == "over HTTP/2":
+        return etcd, types.SimpleNamespace(gateway=Http2Port(pando.gateway.number))
+    return pair
+
+
+def test_grpc_headers(t, servers):
     def attempt(port, headers):
         with Connection(port) as c:
             code = c.call(PUT, [(1, b"k")], headers).status[0]
@@ -45,7 +67,7 @@ def grpc_headers(t, servers):
         bad=[{":path": "/etcdserverpb.KV/Other"}, {"grpc-encoding": "snappy"}])
 
 
-def grpc_messages(t, servers):
+def test_grpc_messages(t, servers):
     def attempt(port, body):
         with Connection(port) as c:
             status = c.finish(c.open(PUT, body, {"grpc-encoding": "gzip"} if body[0] else None)).status
@@ -62,7 +84,8 @@ def stored(port, reply):
     return True, port.request("POST", "/v3/kv/range", body='{"key": "aw=="}').json["kvs"][0].get("value")
 
 
-def gateway_values(t, servers):
+@over_both_versions
+def test_gateway_values(t, servers):
     def attempt(port, value):
         return stored(port, port.offer("POST", "/v3/kv/put", {}, json.dumps({"key": "aw==", "value": value})))
     safe = base64.urlsafe_b64encode(BYTES).decode()
@@ -71,14 +94,16 @@ def gateway_values(t, servers):
             bad=["Y", "Y Q==", "YQ==YQ==", "A" * 1022 + "==\nAAAA", 7, "A" * 2200000])
 
 
-def gateway_numbers(t, servers):
+@over_both_versions
+def test_gateway_numbers(t, servers):
     def attempt(port, ttl):
         reply = port.request("POST", "/v3/lease/grant", body='{"TTL": %s}' % ttl)
         return reply.status == 200, reply.json.get("TTL")
     compare(t, servers, attempt, ["10", '"10"', "10.0", "1e2", "null"], bad=["10.5", "1e30", '"ten"', "true"])
 
 
-def gateway_headers(t, servers):
+@over_both_versions
+def test_gateway_headers(t, servers):
     def attempt(port, headers):
         body = json.dumps({"key": "aw==", "value": base64.b64encode(repr(headers).encode()).decode()}).encode()
         return stored(port, port.request("POST", "/v3/kv/put", headers, body if headers else [body[:9], body[9:]]))
@@ -88,7 +113,8 @@ def gateway_headers(t, servers):
         {"Connection": "Upgrade", "Upgrade": "h2c"}])
 
 
-def probes(t, servers):
+@over_both_versions
+def test_probes(t, servers):
     def attempt(port, line):
         reply = port.request(*line.split())
         return reply.status == 200, reply.status, reply.status == 200 and "z" in line.split("?")[0] and reply.body
@@ -100,7 +126,7 @@ def probes(t, servers):
         bad=["POST /health", "GET /readyz/other", "POST /v3/kv/other"])
 
 
-def health_service(t, servers):
+def test_health_service(t, servers):
     def attempt(port, case):
         with Connection(port) as c:
             stream = c.open("/grpc.health.v1.Health/" + case[0], framed([(1, case[1])]))
@@ -109,25 +135,8 @@ def health_service(t, servers):
     compare(t, servers, attempt, [("Check", b""), ("Watch", b""), ("Watch", b"other")], bad=[("Check", b"other")])
 
 
-def metric_names(t, servers):
+@over_both_versions
+def test_metric_names(t, servers):
     theirs, ours = ({line for line in server.gateway.get("/metrics").body.splitlines() if line.startswith(b"# TYPE")}
                     for server in servers)
     t.ok(ours and ours <= theirs, "names or types that etcd does not have: %r" % (ours - theirs))
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    etcd_cluster.need(etcd="etcd-server")
-    with etcd_cluster.Etcd() as etcd, etcd_cluster.wait_healthy(etcd_cluster.pandod()) as pando:
-        for test in (grpc_headers, grpc_messages, gateway_values, gateway_numbers, gateway_headers, probes,
-                     health_service, metric_names):
-            t.run(test.__name__.replace("_", " "), test, (etcd, pando))
-        # Without TLS, etcd has its gateway only over HTTP/1.1.
-        over_http2 = types.SimpleNamespace(gateway=Http2Port(pando.gateway.number))
-        for test in gateway_values, gateway_numbers, gateway_headers, probes, metric_names:
-            t.run(test.__name__.replace("_", " ") + " over HTTP/2", test, (etcd, over_http2))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,29 +1,27 @@
-#!/usr/bin/env python3
 """etcd's keys are znodes: what other protocols, undo, backups and ACLs do with them, as etcd's clients see it.
 
 """
 
 import contextlib
 import os
-import pathlib
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import etcd_cluster  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
-from etcd_calls import Gateway, Grpc  # noqa: E402
-from etcd_cluster import PandoCluster, etcdctl, try_etcdctl  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkwire import CHANGED, CREATED, DELETED, NOAUTH  # noqa: E402
+import etcd_cluster
+import logins
+import pandotest
+import pki
+import web
+from command import PATIENCE, expect, pando
+from etcd_calls import Gateway, Grpc
+from etcd_cluster import PandoCluster, etcdctl, try_etcdctl
+from pandotest import wait_until
+from zkwire import CHANGED, CREATED, DELETED, NOAUTH
+
+pytestmark = [pytest.mark.interop, pytest.mark.needs("etcd")]
 
 PERSISTENT_RECURSIVE = 1
 PUT, DELETE = 0, 1
@@ -41,8 +39,21 @@ def zxid_now(server):
         return client.call("sync", "/").zxid
 
 
-def other_protocols(t, cluster):
-    """Each party uses another member."""
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcdctl="etcd-client")
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with PandoCluster() as cluster:
+        yield cluster
+
+
+def test_other_protocols(t, cluster):
+    """Changes reach the watchers of the other protocol.
+
+    Each party uses another member."""
     with Grpc(cluster[1]) as api, Grpc(cluster[2]) as other, cluster[3].client() as zk:
         api.call("Put", key=b"/app/colour", value=b"blue")
         api.call("Put", key=b"/app/size", value=b"9")
@@ -77,7 +88,22 @@ def other_protocols(t, cluster):
         t.eq(zk.must("get", "/etcd/app/colour=")[0], b"green", "the value")
 
 
-def large_values(t, cluster):
+def test_healthy_means_serving(t, cluster):
+    """A member that is healthy serves."""
+    for member in cluster:
+        member.kill9()
+        member.start()
+        wait_until(lambda member=member: member.gateway.status("/health") == 200, "its health", pause=0)
+        t.eq(Gateway(member).refusal("Range", key=b"/a", serializable=True), None, "a read at once")
+        cluster.mend()
+
+
+def offline(*words):
+    subprocess.run([pandotest.Pandod.path, *words], capture_output=True, timeout=PATIENCE, check=True)
+
+
+def test_large_values(t, cluster):
+    """Values of 1.5 MB, also in undo."""
     first, second = os.urandom(1500000), os.urandom(1500000)
     with Grpc(cluster[1]) as api, Grpc(cluster[2]) as other:
         revision = api.call("Put", key=b"/large/one", value=first).header.revision
@@ -94,11 +120,31 @@ def large_values(t, cluster):
         t.ok(api.get(b"/large/one").value == first, "the value after a restart")
 
 
-def offline(*words):
-    subprocess.run([pandotest.Pandod.path, *words], capture_output=True, timeout=PATIENCE, check=True)
+def stop(cluster, wiped):
+    for member in cluster:
+        member.kill9()
+    for number in wiped:
+        cluster[number].wipe()
+    cluster.settings["db.autocreate"] = "false"
 
 
-def leases_survive(t, recover):
+def restore(t, cluster, directory):
+    backup = os.path.join(directory, "backup")
+    expect(t, pando(cluster[1], "backup", backup), 0)
+    stop(cluster, wiped=(1, 2, 3))
+    offline("-c", os.path.join(cluster[1].folder, "pando.conf"), "--id", "1", "--restore", backup, "--no-wait")
+
+
+def new_ensemble(_t, cluster, _directory):
+    stop(cluster, wiped=(2, 3))
+    offline("--no-wait", "--new-ensemble", cluster[1].data)
+
+
+@pytest.mark.parametrize("recover", [
+    pytest.param(restore, id="leases survive a restore"),
+    pytest.param(new_ensemble, id="leases survive --new-ensemble"),
+])
+def test_leases_survive(t, recover):
     """recover() stops the cluster, and returns a data directory that a new ensemble begins with."""
     with PandoCluster({"backupFromLoopback": "true"}) as cluster, tempfile.TemporaryDirectory() as directory:
         with Grpc(cluster[1]) as api:
@@ -127,35 +173,6 @@ def leases_survive(t, recover):
             t.eq([pair.key for pair in api.call("Range", **EVERYTHING).kvs], [b"/plain"], "its key has gone with it")
 
 
-def stop(cluster, wiped):
-    for member in cluster:
-        member.kill9()
-    for number in wiped:
-        cluster[number].wipe()
-    cluster.settings["db.autocreate"] = "false"
-
-
-def restore(t, cluster, directory):
-    backup = os.path.join(directory, "backup")
-    expect(t, pando(cluster[1], "backup", backup), 0)
-    stop(cluster, wiped=(1, 2, 3))
-    offline("-c", os.path.join(cluster[1].folder, "pando.conf"), "--id", "1", "--restore", backup, "--no-wait")
-
-
-def new_ensemble(_t, cluster, _directory):
-    stop(cluster, wiped=(2, 3))
-    offline("--no-wait", "--new-ensemble", cluster[1].data)
-
-
-def healthy_means_serving(t, cluster):
-    for member in cluster:
-        member.kill9()
-        member.start()
-        wait_until(lambda member=member: member.gateway.status("/health") == 200, "its health", pause=0)
-        t.eq(Gateway(member).refusal("Range", key=b"/a", serializable=True), None, "a read at once")
-        cluster.mend()
-
-
 def check_closed(t, server, http, put, headers, *login):
     """Somebody else tries every other way to a secret that put() writes."""
     path = "/etcd/registry/secrets/db="
@@ -179,7 +196,8 @@ def check_closed(t, server, http, put, headers, *login):
     t.ok(SECRET.encode() not in http.get("/v1/nodes/?tree", headers).body, "the HTTP API's tree")
 
 
-def certificates_close_the_keys(t):
+def test_certificates_close_the_keys(t):
+    """A port that needs certificates closes its keys."""
     http = web.Port()
     with tempfile.TemporaryDirectory() as directory:
         ca = pki.CA(directory)
@@ -196,7 +214,8 @@ def certificates_close_the_keys(t):
             t.ok(status != 0 and not out and PERMISSION_DENIED[1] in error, "another certificate: " + out + error)
 
 
-def passwords_close_the_keys(t):
+def test_passwords_close_the_keys(t):
+    """A port that needs a password closes its keys."""
     http = web.Port()
     settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest", "httpAddress": http.address,
                 "etcdOwner": "digest:" + logins.digest_id("apiserver:hush")}
@@ -216,21 +235,3 @@ def passwords_close_the_keys(t):
                 response = watch.next()
                 t.ok(response.canceled and PERMISSION_DENIED[1] in response.cancel_reason, "a watch: %s" % response)
             t.eq(api.log_in("apiserver", "hush").get(b"/registry/secrets/db").version, 2, "the owner reads it")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    etcd_cluster.need(etcdctl="etcd-client")
-    with PandoCluster() as cluster:
-        t.run("changes reach the watchers of the other protocol", other_protocols, cluster)
-        t.run("a member that is healthy serves", healthy_means_serving, cluster)
-        t.run("values of 1.5 MB, also in undo", large_values, cluster)
-    t.run("leases survive a restore", leases_survive, restore)
-    t.run("leases survive --new-ensemble", leases_survive, new_ensemble)
-    t.run("a port that needs certificates closes its keys", certificates_close_the_keys)
-    t.run("a port that needs a password closes its keys", passwords_close_the_keys)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,15 @@
-#!/usr/bin/env python3
 """Chromium's EventSource on the API's streams, through a loss of quorum and a restart of its member."""
 
-import os
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib/python")]
+import pytest
 
-import browser  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from httpapi import persist  # noqa: E402
+import browser
+import httpapi
+import pandotest
+from ensemble import Ensemble
+from httpapi import persist
+
+pytestmark = pytest.mark.interop
 
 LISTEN = """
     window.streams = arguments[0].map(url => {
@@ -25,7 +23,14 @@ LISTEN = """
 GAVE_UP = "s.source.readyState === EventSource.CLOSED"
 
 
-def resumes(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
+
+
+def test_resumes(t):
+    """An EventSource resumes."""
     with Ensemble(t.server_class, start=False) as ensemble, browser.Browser() as page:
         for member in ensemble:
             member.api = httpapi.Api(pandotest.free_port())
@@ -58,15 +63,3 @@ def resumes(t):
         t.eq(page.run("return streams[1].created"), ["/app/before", "/app/meanwhile", "/app/after"], "each change once")
         t.eq(page.run("return streams[0].created.length === 3 || streams[0].resets > 0"), True,
              "a watch misses nothing, or says so")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    if browser.missing():
-        pandotest.skip("chromium and chromium-driver")
-    t.run("an EventSource resumes", resumes)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

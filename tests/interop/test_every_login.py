@@ -1,30 +1,28 @@
-#!/usr/bin/env python3
 """Every command takes every kind of login, on a server that refuses anonymous clients."""
 
 import os
-import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import kdc  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
-from command_lines import SUPER_USER, TEAM  # noqa: E402
-from logins import JAAS, write  # noqa: E402
-from roles import ROOT, SETTINGS, run_as  # noqa: E402
+import kdc
+import pandotest
+import pki
+from command import PATIENCE, TOOL, environment, expect, pando
+from command_lines import SUPER_USER, TEAM
+from logins import JAAS, write
+from roles import ROOT, SETTINGS, run_as
+
+pytestmark = [pytest.mark.slow, pytest.mark.interop, pytest.mark.needs("sasl")]
 
 SERVICE = "zookeeper/127.0.0.1"
 WITHOUT_SESSION = ("audit verify, cert check, cert init, cert issue, cert revoke, help, key list, key remove, key use, "
                    "setup, sim, version")
 
 
-def no_command_is_left_out(t):
+def test_no_command_is_left_out(t):
     names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
     used = re.findall(rf"pando ({'|'.join(sorted(names, key=len, reverse=True))})\b", TEAM + SUPER_USER)
     t.eq(", ".join(sorted(set(names) - set(used))), WITHOUT_SESSION, "commands without a line")
@@ -49,32 +47,45 @@ def all_commands(t, settings, login, lines):
                  f"{line}: status {done.returncode}: {done.stderr}")
 
 
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+@pytest.fixture(scope="module")
+def realm():
     if kdc.missing():
         pandotest.skip(kdc.missing() + " is not installed")
-    runner.run("no command is left out", no_command_is_left_out)
     os.umask(0o077)
     with tempfile.TemporaryDirectory() as folder, kdc.Kdc(folder, [SERVICE, "admin"]) as realm:
         os.chdir(folder)
-        ca = pki.CA(folder)
-        modules = realm.login_module(SERVICE)
-        modules += ' org.apache.zookeeper.server.auth.DigestLoginModule required user_admin="hush";'
-        settings = {**SETTINGS, **ca.settings(ca.member("zk")), JAAS: write("jaas.conf", "Server { %s };" % modules),
-                    "client.portUnification": "true", "ssl.clientAuth": "want", "superUser": "admin",
-                    "X509AuthenticationProvider.superUser": "CN=admin", "kerberos.removeRealmFromPrincipal": "true",
-                    "audit.enable": "true", "audit.keyFile": write("audit.key", "5a" * 32), "unsafeNoFsync": "yes"}
-        for name, login in {
-                "a password": {"PANDO_AUTH": ROOT},
-                "a password file over TLS": {"PANDO_AUTH_FILE": write("root", ROOT), "PANDO_CA": ca.cert},
-                "a certificate": {"PANDO_CERT": ca.client("admin").pem(), "PANDO_CA": ca.cert},
-                "SASL": {"PANDO_SASL_USER": "admin", "PANDO_SASL_PASSWORD_FILE": write("sasl", "hush")},
-                "Kerberos": {"PANDO_KERBEROS": "1", "KRB5CCNAME": realm.kinit("admin")}}.items():
-            runner.run("the super user with " + name, all_commands, settings, login, TEAM + SUPER_USER)
-        for name in "app.password", "token":
-            runner.run("a team with " + name, all_commands, settings, {"PANDO_AUTH_FILE": os.path.abspath(name)}, TEAM)
-    runner.finish()
+        yield realm
 
 
-if __name__ == "__main__":
-    main()
+@pytest.fixture(scope="module")
+def ca(realm):
+    return pki.CA(os.getcwd())
+
+
+@pytest.fixture(scope="module")
+def settings(realm, ca):
+    modules = realm.login_module(SERVICE)
+    modules += ' org.apache.zookeeper.server.auth.DigestLoginModule required user_admin="hush";'
+    return {**SETTINGS, **ca.settings(ca.member("zk")), JAAS: write("jaas.conf", "Server { %s };" % modules),
+            "client.portUnification": "true", "ssl.clientAuth": "want", "superUser": "admin",
+            "X509AuthenticationProvider.superUser": "CN=admin", "kerberos.removeRealmFromPrincipal": "true",
+            "audit.enable": "true", "audit.keyFile": write("audit.key", "5a" * 32), "unsafeNoFsync": "yes"}
+
+
+LOGINS = {
+    "a password": lambda realm, ca: {"PANDO_AUTH": ROOT},
+    "a password file over TLS": lambda realm, ca: {"PANDO_AUTH_FILE": write("root", ROOT), "PANDO_CA": ca.cert},
+    "a certificate": lambda realm, ca: {"PANDO_CERT": ca.client("admin").pem(), "PANDO_CA": ca.cert},
+    "SASL": lambda realm, ca: {"PANDO_SASL_USER": "admin", "PANDO_SASL_PASSWORD_FILE": write("sasl", "hush")},
+    "Kerberos": lambda realm, ca: {"PANDO_KERBEROS": "1", "KRB5CCNAME": realm.kinit("admin")},
+}
+
+
+@pytest.mark.parametrize("login", LOGINS)
+def test_the_super_user(t, realm, ca, settings, login):
+    all_commands(t, settings, LOGINS[login](realm, ca), TEAM + SUPER_USER)
+
+
+@pytest.mark.parametrize("name", ["app.password", "token"])
+def test_a_team(t, settings, name):
+    all_commands(t, settings, {"PANDO_AUTH_FILE": os.path.abspath(name)}, TEAM)

@@ -1,29 +1,21 @@
-#!/usr/bin/env python3
 """Debian's kazoo against the server: the client, and each of its recipes between two clients."""
 
 import logging
-import os
-import sys
 import threading
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
+from kazoo import exceptions
+from kazoo.client import KazooClient, KazooState
+from kazoo.protocol.states import EventType
+from kazoo.recipe.barrier import Barrier, DoubleBarrier
+from kazoo.recipe.cache import TreeCache, TreeEvent
+from kazoo.security import ACL, OPEN_ACL_UNSAFE, Id
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import zkwire
+from pandotest import wait_until
 
-try:
-    from kazoo import exceptions
-    from kazoo.client import KazooClient, KazooState
-    from kazoo.protocol.states import EventType
-    from kazoo.recipe.barrier import Barrier, DoubleBarrier
-    from kazoo.recipe.cache import TreeCache, TreeEvent
-    from kazoo.security import ACL, Id, OPEN_ACL_UNSAFE
-except ImportError as missing:
-    pandotest.skip("kazoo is missing (package python3-kazoo): %s" % missing)
+pytestmark = pytest.mark.interop
 
 PATIENCE = 60
 
@@ -83,7 +75,19 @@ class Started:
         return self.result
 
 
-def basics(t, s):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    logging.getLogger("kazoo").addHandler(logging.NullHandler())
+
+
+@pytest.fixture(scope="module")
+def s(t):
+    with t.server({"tickTime": 500}) as server:
+        yield server
+
+
+def test_basics(t, s):
+    """Client: basics."""
     with Clients(s) as new:
         a = new()
         t.eq(a.state, KazooState.CONNECTED, "connected")
@@ -131,7 +135,8 @@ def basics(t, s):
         t.eq(a.command(b"ruok"), "imok", "command")
 
 
-def pipelined(t, s):
+def test_pipelined(t, s):
+    """Client: pipelined calls."""
     with Clients(s) as new:
         a = new()
         a.create("/async")
@@ -147,7 +152,8 @@ def pipelined(t, s):
         t.eq(a.get_children("/async"), [], "500 deletes")
 
 
-def watches(t, s):
+def test_watches(t, s):
+    """Client: watches."""
     with Clients(s) as new:
         a, b = new(), new()
         came = []
@@ -167,69 +173,24 @@ def watches(t, s):
         t.eq(came[3].type, EventType.DELETED, "deleted")
 
 
-def data_watch(t, s):
+def test_chroot(t, s):
+    """Client: chroot."""
     with Clients(s) as new:
-        a, b = new(), new()
-        seen = []
-
-        @a.DataWatch("/datawatch")
-        def _(data, stat):
-            seen.append((data, stat and stat.version))
-        wait_until(lambda: seen == [(None, None)], "the first call")
-        b.create("/datawatch", b"0")
-        wait_until(lambda: (b"0", 0) in seen, "the creation")
-        for n in range(1, 20):
-            b.set("/datawatch", b"%d" % n)
-            wait_until(lambda: (b"%d" % n, n) in seen, "change %d" % n)
-        b.delete("/datawatch")
-        wait_until(lambda: seen[-1] == (None, None), "the deletion")
-        t.eq(seen, sorted(seen[:-1], key=lambda e: -1 if e[1] is None else e[1]) + [(None, None)],
-             "in order")
+        a = new()
+        a.ensure_path("/root/of")
+        c = KazooClient(hosts=s.hosts + "/root/of", timeout=20)
+        c.start(timeout=PATIENCE)
+        new.all.append(c)
+        came = []
+        c.create("/x", b"1")
+        c.get("/x", watch=came.append)
+        t.eq(a.get("/root/of/x")[0], b"1", "below the chroot")
+        a.set("/root/of/x", b"2")
+        wait_until(lambda: came, "an event")
+        t.eq(came[0].path, "/x", "its path, without the chroot")
 
 
-def children_watch(t, s):
-    with Clients(s) as new:
-        a, b = new(), new()
-        seen = []
-        a.create("/childwatch")
-
-        @a.ChildrenWatch("/childwatch")
-        def _(children):
-            seen.append(sorted(children))
-        names = []
-        for n in range(15):
-            b.create("/childwatch/%02d" % n, ephemeral=bool(n % 2))
-            names.append("%02d" % n)
-            wait_until(lambda: seen[-1] == names, "child %d" % n)
-        b.stop()
-        wait_until(lambda: seen[-1] == names[::2], "the end of a session")
-        t.ok(True, "fifteen children and the end of a session")
-
-
-def tree_cache(t, s):
-    with Clients(s) as new:
-        a, b = new(), new()
-        a.ensure_path("/cached/below")
-        events = []
-        cache = TreeCache(a, "/cached")
-        cache.listen(lambda event: events.append((event.event_type, event.event_data
-                                                  and event.event_data.path)))
-        cache.start()
-        wait_until(lambda: any(kind == TreeEvent.INITIALIZED for kind, _ in events),
-                   "the cache to be filled")
-        b.create("/cached/below/x", b"1")
-        wait_until(lambda: cache.get_data("/cached/below/x")
-                   and cache.get_data("/cached/below/x").data == b"1", "a node")
-        b.set("/cached/below/x", b"2")
-        wait_until(lambda: cache.get_data("/cached/below/x").data == b"2", "a change")
-        t.eq(cache.get_children("/cached/below"), {"x"}, "children")
-        b.delete("/cached/below", recursive=True)
-        wait_until(lambda: cache.get_data("/cached/below/x") is None, "a deletion")
-        t.ok((TreeEvent.NODE_UPDATED, "/cached/below/x") in events, "events: %r" % events)
-        cache.close()
-
-
-def transactions(t, s):
+def test_transactions(t, s):
     with Clients(s) as new:
         a = new()
         a.create("/tx")
@@ -256,7 +217,72 @@ def transactions(t, s):
         t.eq(a.exists("/tx/e").ephemeralOwner, a.client_id[0], "as a context, with an ephemeral")
 
 
-def lock(t, s):
+def test_data_watch(t, s):
+    """DataWatch."""
+    with Clients(s) as new:
+        a, b = new(), new()
+        seen = []
+
+        @a.DataWatch("/datawatch")
+        def _(data, stat):
+            seen.append((data, stat and stat.version))
+        wait_until(lambda: seen == [(None, None)], "the first call")
+        b.create("/datawatch", b"0")
+        wait_until(lambda: (b"0", 0) in seen, "the creation")
+        for n in range(1, 20):
+            b.set("/datawatch", b"%d" % n)
+            wait_until(lambda: (b"%d" % n, n) in seen, "change %d" % n)
+        b.delete("/datawatch")
+        wait_until(lambda: seen[-1] == (None, None), "the deletion")
+        t.eq(seen, sorted(seen[:-1], key=lambda e: -1 if e[1] is None else e[1]) + [(None, None)],
+             "in order")
+
+
+def test_children_watch(t, s):
+    """ChildrenWatch."""
+    with Clients(s) as new:
+        a, b = new(), new()
+        seen = []
+        a.create("/childwatch")
+
+        @a.ChildrenWatch("/childwatch")
+        def _(children):
+            seen.append(sorted(children))
+        names = []
+        for n in range(15):
+            b.create("/childwatch/%02d" % n, ephemeral=bool(n % 2))
+            names.append("%02d" % n)
+            wait_until(lambda: seen[-1] == names, "child %d" % n)
+        b.stop()
+        wait_until(lambda: seen[-1] == names[::2], "the end of a session")
+        t.ok(True, "fifteen children and the end of a session")
+
+
+def test_tree_cache(t, s):
+    """TreeCache."""
+    with Clients(s) as new:
+        a, b = new(), new()
+        a.ensure_path("/cached/below")
+        events = []
+        cache = TreeCache(a, "/cached")
+        cache.listen(lambda event: events.append((event.event_type, event.event_data
+                                                  and event.event_data.path)))
+        cache.start()
+        wait_until(lambda: any(kind == TreeEvent.INITIALIZED for kind, _ in events),
+                   "the cache to be filled")
+        b.create("/cached/below/x", b"1")
+        wait_until(lambda: cache.get_data("/cached/below/x")
+                   and cache.get_data("/cached/below/x").data == b"1", "a node")
+        b.set("/cached/below/x", b"2")
+        wait_until(lambda: cache.get_data("/cached/below/x").data == b"2", "a change")
+        t.eq(cache.get_children("/cached/below"), {"x"}, "children")
+        b.delete("/cached/below", recursive=True)
+        wait_until(lambda: cache.get_data("/cached/below/x") is None, "a deletion")
+        t.ok((TreeEvent.NODE_UPDATED, "/cached/below/x") in events, "events: %r" % events)
+        cache.close()
+
+
+def test_lock(t, s):
     with Clients(s) as new:
         clients = [new() for _ in range(3)]
         count, inside, most = [0], [0], [0]
@@ -284,7 +310,8 @@ def lock(t, s):
         b.release()
 
 
-def rw_locks(t, s):
+def test_rw_locks(t, s):
+    """ReadLock, WriteLock."""
     with Clients(s) as new:
         a, b, c = new(), new(), new()
         r1, r2, w = a.ReadLock("/rw"), b.ReadLock("/rw"), c.WriteLock("/rw")
@@ -298,7 +325,7 @@ def rw_locks(t, s):
         w.release()
 
 
-def semaphore(t, s):
+def test_semaphore(t, s):
     with Clients(s) as new:
         clients = [new() for _ in range(3)]
         semaphores = [client.Semaphore("/semaphore", max_leases=2) for client in clients]
@@ -312,7 +339,7 @@ def semaphore(t, s):
         semaphores[2].release()
 
 
-def election(t, s):
+def test_election(t, s):
     with Clients(s) as new:
         clients = [new() for _ in range(3)]
         order, go = [], threading.Event()
@@ -333,7 +360,8 @@ def election(t, s):
         t.eq(order, [0, 1, 2], "leaders in order")
 
 
-def barriers(t, s):
+def test_barriers(t, s):
+    """Barrier, DoubleBarrier."""
     with Clients(s) as new:
         a, b = new(), new()
         barrier = Barrier(a, "/barrier")
@@ -360,7 +388,7 @@ def barriers(t, s):
         t.eq(sorted(passed), ["a", "b"], "both")
 
 
-def counter(t, s):
+def test_counter(t, s):
     with Clients(s) as new:
         clients = [new() for _ in range(3)]
 
@@ -373,7 +401,8 @@ def counter(t, s):
         t.eq(clients[0].Counter("/counter").value, 60, "sixty increments")
 
 
-def queues(t, s):
+def test_queues(t, s):
+    """Queue, LockingQueue."""
     with Clients(s) as new:
         a, b = new(), new()
         queue, other = a.Queue("/queue"), b.Queue("/queue")
@@ -394,7 +423,8 @@ def queues(t, s):
         t.eq(b_waits.join(), b"c", "an entry whose holder has gone")
 
 
-def party(t, s):
+def test_party(t, s):
+    """Party, ShallowParty."""
     with Clients(s) as new:
         a, b = new(), new()
         pa, pb = a.Party("/party", "a"), b.Party("/party", "b")
@@ -410,7 +440,14 @@ def party(t, s):
         wait_until(lambda: not list(a.ShallowParty("/party2")), "the party to be empty")
 
 
-def partitioner(t, s):
+def drop_socket(client):
+    """Cuts the connection below the client's feet."""
+    sock = client._connection._socket
+    sock.shutdown(2)
+
+
+def test_partitioner(t, s):
+    """SetPartitioner."""
     with Clients(s) as new:
         parts = [new().SetPartitioner("/partition", set=tuple(range(6)), identifier=name,
                                       time_boundary=0.2)
@@ -432,13 +469,7 @@ def partitioner(t, s):
             part.finish()
 
 
-def drop_socket(client):
-    """Cuts the connection below the client's feet."""
-    sock = client._connection._socket
-    sock.shutdown(2)
-
-
-def reconnect(t, s):
+def test_reconnect(t, s):
     with Clients(s) as new:
         a, b = new(), new()
         states = []
@@ -462,7 +493,8 @@ def reconnect(t, s):
         t.ok(KazooState.LOST not in states, "never lost: %r" % states)
 
 
-def move(t, s):
+def test_move(t, s):
+    """Session move."""
     with Clients(s) as new:
         a = new()
         states = []
@@ -480,7 +512,8 @@ def move(t, s):
         t.ok(KazooState.LOST not in states, "never lost: %r" % states)
 
 
-def expired(t, s):
+def test_expired(t, s):
+    """Session expired."""
     with Clients(s) as new:
         a, b = new(), new()
         a.create("/lost", ephemeral=True)
@@ -496,7 +529,8 @@ def expired(t, s):
         t.eq(a.create("/lost", ephemeral=True), "/lost", "made again in the new session")
 
 
-def restarted(t, s):
+def test_restarted(t, s):
+    """Server restarted."""
     with Clients(s) as new:
         a = new()
         states = []
@@ -509,46 +543,3 @@ def restarted(t, s):
         t.eq(a.client_id, ident, "the same session")
         t.eq(a.retry(a.get, "/kept")[0], b"k", "its ephemeral")
         t.ok(KazooState.LOST not in states, "never lost: %r" % states)
-
-
-def chroot(t, s):
-    with Clients(s) as new:
-        a = new()
-        a.ensure_path("/root/of")
-        c = KazooClient(hosts=s.hosts + "/root/of", timeout=20)
-        c.start(timeout=PATIENCE)
-        new.all.append(c)
-        came = []
-        c.create("/x", b"1")
-        c.get("/x", watch=came.append)
-        t.eq(a.get("/root/of/x")[0], b"1", "below the chroot")
-        a.set("/root/of/x", b"2")
-        wait_until(lambda: came, "an event")
-        t.eq(came[0].path, "/x", "its path, without the chroot")
-
-
-TESTS = [("client: basics", basics), ("client: pipelined calls", pipelined),
-         ("client: watches", watches),
-         ("client: chroot", chroot), ("transactions", transactions), ("DataWatch", data_watch),
-         ("ChildrenWatch", children_watch), ("TreeCache", tree_cache), ("Lock", lock),
-         ("ReadLock, WriteLock", rw_locks),
-         ("Semaphore", semaphore), ("Election", election), ("Barrier, DoubleBarrier", barriers),
-         ("Counter", counter),
-         ("Queue, LockingQueue", queues), ("Party, ShallowParty", party),
-         ("SetPartitioner", partitioner),
-         ("reconnect", reconnect), ("session move", move), ("session expired", expired),
-         ("server restarted", restarted)]
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    logging.getLogger("kazoo").addHandler(logging.NullHandler())
-    with runner.server({"tickTime": 500}) as server:
-        for name, function in TESTS:
-            runner.run(name, function, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Copies, restores and moves beside etcd's and Consul's locks, and keys as their clients spell them."""
 
 import base64
@@ -7,19 +6,18 @@ import hashlib
 import json
 import pathlib
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import key_commands as commands  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL, Tool, environment, expect, pando  # noqa: E402
-from etcd_cluster import etcdctl  # noqa: E402
-from key_commands import grant, pairs, revision, running, zxid  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import key_commands as commands
+from command import TOOL, Tool, environment, expect, pando
+from etcd_cluster import etcdctl
+from key_commands import grant, pairs, revision, running, zxid
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.interop, pytest.mark.asan, pytest.mark.needs("etcd")]
 
 FAILED, USAGE, NO_NODE, EXISTS, CONFLICT, NOT_ALLOWED = 1, 2, 3, 4, 5, 7
 FLAGS = 2**64 - 2
@@ -51,7 +49,18 @@ def started(server, *words):
             process.kill()
 
 
-def an_import_spares_other_keyspaces(t, server):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcdctl="etcd-client")
+
+
+@pytest.fixture
+def server(t):
+    with serve(t) as server:
+        yield server
+
+
+def test_an_import_spares_other_keyspaces(t, server):
     etcdctl(server, "put", "/k", "v")
     server.consul.put("k", b"v")
     expect(t, pando(server, "create", "/extra"), 0)
@@ -64,7 +73,7 @@ def an_import_spares_other_keyspaces(t, server):
     t.eq((pairs(server, ""), entry(server, "k")), ({b"/k": (b"v", 0)}, (b"v", 0, None)), "the keys")
 
 
-def no_revision_falls(t, server):
+def test_no_revision_falls(t, server):
     etcdctl(server, "put", "/k", "v")
     with serve(t) as copy, serve(t) as used, server.client() as client:
         with started(copy, "import", "--follow", server.hosts):
@@ -80,7 +89,7 @@ def no_revision_falls(t, server):
         t.eq(list(pairs(used, "")), [b"/own"], "nothing is written where the revision cannot be raised")
 
 
-def a_locked_key_is_copied(t, server):
+def test_a_locked_key_is_copied(t, server):
     session = server.consul.session()
     server.consul.put("app/leader", b"one", flags=FLAGS, acquire=session)
     server.consul.put("app/pool/" + session, acquire=session)
@@ -104,7 +113,7 @@ def a_locked_key_is_copied(t, server):
     t.eq([entry(server, "a/copy"), entry(server, "b/c/copy")], [None, (b"one", 7, None)], "cp and mv")
 
 
-def a_copy_is_checked_first(t, server):
+def test_a_copy_is_checked_first(t, server):
     expect(t, pando(server, "create", "/a"), 0)
     for key in "a", "m", "n", "z":
         server.consul.put(key, b"theirs", flags=1)
@@ -138,7 +147,7 @@ def a_copy_is_checked_first(t, server):
         t.eq([entry(copy, key) for key in "mz"], [(b"theirs", 1, session), (b"theirs", 1, None)], "held, but equal")
 
 
-def a_locked_key_is_restored(t, server):
+def test_a_locked_key_is_restored(t, server):
     consul = server.consul
     first, second = consul.session(LockDelay="1ms"), consul.session()
     consul.put("app/leader", b"one", flags=FLAGS, acquire=first)
@@ -162,7 +171,7 @@ def a_locked_key_is_restored(t, server):
             consul.must("PUT", "session/destroy/" + first)
 
 
-def a_held_key_is_not_overwritten(t, server):
+def test_a_held_key_is_not_overwritten(t, server):
     tool, session, lease = Tool(t, server), server.consul.session(), grant(server)
     server.consul.put("leader", b"one", acquire=session)
     etcdctl(server, "put", "/vote/" + lease.lstrip("0"), "one", "--lease", lease)
@@ -193,7 +202,7 @@ def a_held_key_is_not_overwritten(t, server):
         tool.must("multi", data=b"delete --force " + path.encode())
 
 
-def a_key_comes_back_but_no_lock(t, server):
+def test_a_key_comes_back_but_no_lock(t, server):
     lease = grant(server)
     etcdctl(server, "put", "/app/lock/" + lease.lstrip("0"), "", "--lease", lease)
     etcdctl(server, "put", "/app/pod", "first")
@@ -204,7 +213,7 @@ def a_key_comes_back_but_no_lock(t, server):
     t.eq(pairs(server, ""), {b"/app/pod": (b"first", 0)}, "the keys")
 
 
-def locks_are_found(t, server):
+def test_locks_are_found(t, server):
     server.consul.put("job/.lock", acquire=server.consul.session(Name="web-1"))
     etcdctl(server, "put", "/service/a", "no lock", "--lease", grant(server))
     expect(t, pando(server, "holders", "/etcd/vote"), 0, "matches no key")
@@ -221,7 +230,7 @@ def locks_are_found(t, server):
         t.eq(lines.readline(), "no leader\n", "after it")
 
 
-def spellings(t, server):
+def test_spellings(t, server):
     tool = Tool(t, server)
     for key in ("/db", "/db/pw", "bare/key", "/odd/100%", "/url/http://x", "/padded=="):
         etcdctl(server, "put", key, "old")
@@ -248,7 +257,7 @@ def spellings(t, server):
     t.ok("old" in tool.must("log", "-v", "/etcd/odd/100%"), "the other keys")
 
 
-def more_spellings(t, server):
+def test_more_spellings(t, server):
     tool, ring = Tool(t, server), ("--keyring", server.folder + "/ring")
     for key in "/k", "bare/pw":
         etcdctl(server, "put", key, "v")
@@ -284,7 +293,7 @@ def more_spellings(t, server):
         expect(t, pando(server, command, "/typo"), 0, "matches no node")
 
 
-def a_trailing_slash(t, server):
+def test_a_trailing_slash(t, server):
     tool = Tool(t, server)
     for key in "f/x", "f/x/":
         server.consul.put(key, key.encode())
@@ -302,29 +311,10 @@ def a_trailing_slash(t, server):
     t.eq((entry(server, "f/x"), entry(server, "f/x/")), ((b"f/x", 0, None), None), "the other key stays")
 
 
-def a_set_of_a_leased_key_is_an_act(t, server):
+def test_a_set_of_a_leased_key_is_an_act(t, server):
     tool, lease = Tool(t, server), grant(server)
     etcdctl(server, "put", "/app/k", "good", "--lease", lease)
     tool.must("create", "/etcd/app/other", "keep")
     tool.must("set", "/etcd/app/k", "oops")
     tool.must("undo", "-y", "/etcd/app")
     t.eq(pairs(server, ""), {b"/app/k": (b"good", int(lease, 16)), b"/app/other": (b"keep", 0)}, "the keys")
-
-
-def on_a_new_server(t, case):
-    with serve(t) as server:
-        case(t, server)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    etcd_cluster.need(etcdctl="etcd-client")
-    for case in (an_import_spares_other_keyspaces, no_revision_falls, a_locked_key_is_copied, a_locked_key_is_restored,
-                 a_key_comes_back_but_no_lock, locks_are_found, spellings, more_spellings, a_trailing_slash,
-                 a_set_of_a_leased_key_is_an_act, a_copy_is_checked_first, a_held_key_is_not_overwritten):
-        t.run(case.__name__.replace("_", " "), on_a_new_server, case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

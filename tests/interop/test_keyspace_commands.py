@@ -1,26 +1,22 @@
-#!/usr/bin/env python3
 """The pando command and the HTTP API's restore on keyspaces. etcdctl makes the keys, and judges what became of them."""
 
 import contextlib
 import json
-import os
 import pathlib
 import struct
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
-sys.path.append(os.path.join(sys.path[0], "../../proc/zookeeper"))
+import pytest
 
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from behaviour.once import Once  # noqa: E402
-from command import AHEAD, TOOL, Tool, expect, pando  # noqa: E402
-from etcd_cluster import etcdctl, etcdctl_json  # noqa: E402
-from key_commands import by_command, by_http, grant, pairs, revision, running, serve, zxid  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import etcd_cluster
+import zkwire
+from behaviour.once import Once
+from command import AHEAD, TOOL, Tool, expect, pando
+from etcd_cluster import etcdctl, etcdctl_json
+from key_commands import by_command, by_http, grant, pairs, revision, running, serve, zxid
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.interop, pytest.mark.asan, pytest.mark.needs("etcd")]
 
 FAILED, USAGE, NO_NODE, EXISTS, NOT_EMPTY, DENIED, REFUSED = 1, 2, 3, 4, 6, 7, 10
 KEYS_ATTRIBUTES, BAD_ARGUMENTS = 1111, -8
@@ -28,7 +24,25 @@ LARGE = 1536 * 1024 - 100
 ANN = ("--auth", "digest:ann:secret")
 
 
-def restores(t, server, restore, top):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcdctl="etcd-client", etcd="etcd-server")
+
+
+@pytest.fixture(scope="module")
+def server(t):
+    with serve(t) as server:
+        expect(t, pando(server, "keyspace", "create", "/consul", "--dialect", "consul"), 0)
+        yield server
+
+
+@pytest.fixture
+def top(request, restore):
+    return "/%s-%s" % (request.function.__name__.removeprefix("test_"), restore.__name__)
+
+
+@pytest.mark.parametrize("restore", [by_command, by_http])
+def test_restores(t, server, restore, top):
     living, ended, other = grant(server), grant(server), grant(server)
     for key, *options in [("/a/b/plain",), ("/changed",), ("/living/k", "--lease", living),
                           ("/ended/k", "--lease", ended), ("/detached", "--lease", living), ("/taken",)]:
@@ -56,7 +70,8 @@ def restores(t, server, restore, top):
     t.eq(pairs(server, top + "/living"), {}, "a restored key ends with its lease")
 
 
-def undoes(t, server, restore, top):
+@pytest.mark.parametrize("restore", [by_command, by_http])
+def test_undoes(t, server, restore, top):
     etcdctl(server, "put", top + "/d/mine", "old")
     etcdctl(server, "put", top + "/d/theirs", "old")
     at = zxid(server)
@@ -67,7 +82,8 @@ def undoes(t, server, restore, top):
     t.eq(pairs(server, top), {(top + "/d/mine").encode(): (b"old", 0)}, "only ann's changes are undone")
 
 
-def large_values(t, server, restore, top):
+@pytest.mark.parametrize("restore", [by_command, by_http])
+def test_large_values(t, server, restore, top):
     tool, key, lease = Tool(t, server), top + "/large", grant(server)
     path = "/etcd" + key + "="
     etcdctl(server, "put", key, "--lease", lease, data="a" * LARGE)
@@ -87,7 +103,8 @@ def attributes(path, flags):
     return KEYS_ATTRIBUTES, zkwire.text(path) + zkwire.i64(0) + struct.pack(">Q", flags)
 
 
-def consul_flags(t, server, restore, top):
+@pytest.mark.parametrize("restore", [by_command, by_http])
+def test_consul_flags(t, server, restore, top):
     path = "/consul" + top + "/k="
     with server.client() as client:
         client.must("create", "/consul" + top)
@@ -103,7 +120,7 @@ def consul_flags(t, server, restore, top):
     expect(t, pando(server, "diff", "--from", at, path), 0, "flags: %d -> 7" % (2**64 - 1))
 
 
-def other_nodes_keep_their_limit(t, server):
+def test_other_nodes_keep_their_limit(t, server):
     tool = Tool(t, server)
     tool.must("create", "/plain=")
     tool.fails(REFUSED, "jute.maxbuffer", "set", "/plain=", "-f", "-", data=b"x" * LARGE)
@@ -118,7 +135,7 @@ def other_nodes_keep_their_limit(t, server):
     t.eq(tool.must("get", "/plain="), "", "nothing was written")
 
 
-def explains_refusals(t, server):
+def test_explains_refusals(t, server):
     tool = Tool(t, server)
     tool.must("create", "/etcd/app/config=", "1")
     for status, says, *words in [
@@ -142,7 +159,7 @@ def explains_refusals(t, server):
     t.eq(pairs(server, "/app/"), {}, "delete -r")
 
 
-def explains_locks(t, server):
+def test_explains_locks(t, server):
     tool = Tool(t, server)
 
     def holders(path):
@@ -175,7 +192,7 @@ def explains_locks(t, server):
     t.eq([(one["lease"], one["fence"]) for one in holders("/etcd/leader")], [(long, acquired)], "a lock of one key")
 
 
-def copies(t, server):
+def test_copies(t, server):
     etcdctl(server, "put", "/copy/0000000007/k", "v")
     etcdctl(server, "put", "/copy/0000000007/k", "twice")
     etcdctl(server, "put", "/copy/large", data="x" * LARGE)
@@ -194,7 +211,7 @@ def copies(t, server):
             Tool(t, other).fails(0, "ordinary nodes", "load", "--as", "/look", data=dump.partition("\n")[0].encode())
 
 
-def follows(t, server):
+def test_follows(t, server):
     with serve(t, AHEAD) as other, subprocess.Popen([TOOL, "-s", other.hosts, "import", "--follow", server.hosts],
                                                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
@@ -208,7 +225,7 @@ def follows(t, server):
             process.kill()
 
 
-def moves_in(t, _):
+def test_moves_in(t):
     with etcd_cluster.Etcd() as etcd, serve(t) as server:
         tool = Tool(t, server)
         for key, value in [("/a", "1"), ("/a/b", ""), ("no slash/100%/../é", "3"), ("/large", "x" * 1500000)]:
@@ -239,7 +256,7 @@ def moves_in(t, _):
         t.ok(json.loads(tool.must("-o", "json", "keyspace", "list").splitlines()[1])["compacted"] > 70000, "the header")
 
 
-def closes(t, server):
+def test_closes(t, server):
     tool = Tool(t, server)
     tool.fails(EXISTS, "ordinary node", "keyspace", "create", "/plain=")
     tool.fails(USAGE, "not logged in", "keyspace", "close", "/etcd")
@@ -255,22 +272,3 @@ def closes(t, server):
     etcdctl(server, "--user", "ann:secret", "del", "/by/hand")
     tool.must(*ANN, "restore", "--at", str(at), "/etcd/by/hand=")
     tool.fails(DENIED, "permission denied", "ls", "/etcd/by")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    etcd_cluster.need(etcdctl="etcd-client", etcd="etcd-server")
-    with serve(t) as server:
-        expect(t, pando(server, "keyspace", "create", "/consul", "--dialect", "consul"), 0)
-        for case in (restores, undoes, large_values, consul_flags):
-            for restore in (by_command, by_http):
-                name = "%s %s" % (case.__name__, restore.__name__)
-                t.run(name.replace("_", " "), case, server, restore, "/" + name.replace(" ", "-"))
-        for case in (other_nodes_keep_their_limit, explains_refusals, explains_locks, copies, follows, moves_in,
-                     closes):
-            t.run(case.__name__.replace("_", " "), case, server)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

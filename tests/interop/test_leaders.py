@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The example elections in Python, Java and Go, without a supervisor, on a server with TLS and closed access."""
 
 import contextlib
@@ -6,18 +5,17 @@ import pathlib
 import signal
 import socket
 import ssl
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import pytest
 
-import attached  # noqa: E402
-import ensemble  # noqa: E402
-import guide_programs  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from deployment import Deployment  # noqa: E402
+import attached
+import ensemble
+import guide_programs
+import pki
+from deployment import Deployment
+
+pytestmark = [pytest.mark.slow, pytest.mark.interop, pytest.mark.jars]
 
 # No session expires by itself, so a node that goes was given up.
 SESSION_S = 3600
@@ -63,7 +61,33 @@ def outage(d, leader):
     d[1].start()
 
 
-def outage_and_sigterm(t, e):
+@pytest.fixture(scope="module")
+def d(t):
+    guide_programs.need()
+    ensemble.must_enter()
+    with Deployment(t.server_class, 1) as d:
+        d.run(f"pando setup prod {d[1].host}; echo maxSessionTimeout={SESSION_S}000 >>prod/ensemble.conf\n"
+              "pando setup prod")
+        d.bootstrap(d)
+        yield d
+
+
+@pytest.fixture(scope="module")
+def installation(d):
+    password = d.run("pando team add app 2>/dev/null; pando access close >/dev/null 2>&1")
+    target = attached.Target(d[1].hosts, ca=d.directory / "ca.crt", login="app:" + password, timeout_s=SESSION_S)
+    return guide_programs.Installation(target, d.home)
+
+
+@pytest.fixture
+def e(d, installation, request):
+    """An election among programs in the language that is its parameter."""
+    with Election(d, installation, request.param, request.function.__name__.removeprefix("test_")) as election:
+        yield election
+
+
+@pytest.mark.parametrize("e", attached.LEADERS, indirect=True)
+def test_outage_and_sigterm(t, e):
     old, new = e.leader(), e.standby()
     outage(e.d, old)
     writes = len(tokens(old))
@@ -74,7 +98,8 @@ def outage_and_sigterm(t, e):
     t.ok(new.wait_until(lambda: tokens(new), "the standby to lead")[0] > tokens(old)[0], "the token grows")
 
 
-def counter_goes_back(t, e):
+@pytest.mark.parametrize("e", attached.LEADERS, indirect=True)
+def test_counter_goes_back(t, e):
     """As in a restore. The sessions live on, so only the fence can stop the old leader."""
     old = e.leader()
     old.process.send_signal(signal.SIGSTOP)
@@ -86,7 +111,8 @@ def counter_goes_back(t, e):
     t.eq(int(e.d.run(f"pando get {e.path}/state")), tokens(new)[0], "the last write")
 
 
-def sessions_expire(t, e):
+@pytest.mark.parametrize("e", attached.LEADERS, indirect=True)
+def test_sessions_expire(t, e):
     both = e.leader(), e.standby()
     for program in both:
         program.process.send_signal(signal.SIGSTOP)
@@ -98,7 +124,8 @@ def sessions_expire(t, e):
         gives_up(t, program)
 
 
-def reverse_name(t, e):
+@pytest.mark.parametrize("e", ["java"], indirect=True)
+def test_reverse_name(t, e):
     """ZooKeeper's client has this fault from 3.9 on."""
     hosts = pathlib.Path(e.d.home, "hosts")
     hosts.write_text(f"{e.d[1].host} ip-1.internal\n127.0.0.1 localhost {socket.gethostname()}\n")
@@ -106,7 +133,8 @@ def reverse_name(t, e):
     t.ok(tokens(e.leader()), "it leads")
 
 
-def public_certificate(t, e):
+@pytest.mark.parametrize("e", ["python"], indirect=True)
+def test_public_certificate(t, e):
     public = pki.CA(e.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-")))
     other = public.member("other", hosts=["other.example.com"])
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -129,32 +157,3 @@ def public_certificate(t, e):
 
     t.eq(refusal(e.target.ca), "TLSV1_ALERT_UNKNOWN_CA", "a certificate from one of the system's CAs")
     t.ok("ALERT_BAD_CERTIFICATE" in str(refusal(public.cert)), "one from its own CA, for another name")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    guide_programs.need()
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    cases = [(language, case) for language in attached.LEADERS
-             for case in (outage_and_sigterm, counter_goes_back, sessions_expire)]
-    with Deployment(t.server_class, 1) as d:
-        d.run(f"pando setup prod {d[1].host}; echo maxSessionTimeout={SESSION_S}000 >>prod/ensemble.conf\n"
-              "pando setup prod")
-        d.bootstrap(d)
-        password = d.run("pando team add app 2>/dev/null; pando access close >/dev/null 2>&1")
-        target = attached.Target(d[1].hosts, ca=d.directory / "ca.crt", login="app:" + password, timeout_s=SESSION_S)
-        installation = guide_programs.Installation(target, d.home)
-
-        def run(t, language, case):
-            with Election(d, installation, language, case.__name__) as election:
-                case(t, election)
-
-        for language, case in *cases, ("java", reverse_name), ("python", public_certificate):
-            t.run(f"{language}: {case.__name__.replace('_', ' ')}", run, language, case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

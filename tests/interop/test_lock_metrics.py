@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`pando holders --metrics` as the guide runs it, and its alert rules, with promtool as the judge."""
 
 import json
@@ -6,17 +5,17 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL, environment, expect, pando  # noqa: E402
-from jobs import SETTINGS, Command  # noqa: E402
-from zkwire import EPHEMERAL  # noqa: E402
+import pages
+import pandotest
+from command import TOOL, environment, expect, pando
+from jobs import SETTINGS, Command
+from zkwire import EPHEMERAL
+
+pytestmark = [pytest.mark.interop, pytest.mark.jars]
 
 RULES = pages.ROOT / "recipes/examples/lock-alerts.yml"
 NO_LEADER, NO_RUN = "SchedulerHasNoLeader", "ReportHasNotRun"
@@ -51,7 +50,19 @@ def fires(t, what, text, wanted, after="10m", is_refreshed=True):
         promtool(t, what, "test", "rules", file.name)
 
 
-def alerts(t, server):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if shutil.which("promtool") is None:
+        pandotest.skip("needs the package prometheus")
+
+
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+def test_alerts(t, server):
     job = "lock", "--once-within", "0", "/app/locks/report", "--"
     fires(t, "no collector", "", [NO_LEADER, NO_RUN])
     expect(t, pando(server, *job, "false"), 1)
@@ -66,7 +77,7 @@ def alerts(t, server):
     fires(t, "the file is stale", well, [NO_LEADER], is_refreshed=False)
 
 
-def odd_paths(t, server):
+def test_odd_paths(t, server):
     path = '/a"b\\c'
     with server.client() as client:
         client.must("create", path, flags=EPHEMERAL)
@@ -79,17 +90,3 @@ def odd_paths(t, server):
         text = expect(t, pando(server, "holders", "-m", "/granted"), 0, 'holders{path="/granted"} 0')
         t.ok("success_timestamp_seconds{" not in text, "no value for a record that it may not read")
     expect(t, pando(server, "holders", "/a", "/b"), 2, "only --metrics")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    if shutil.which("promtool") is None:
-        pandotest.skip("needs the package prometheus")
-    with runner.server(SETTINGS) as server:
-        for case in alerts, odd_paths:
-            runner.run(case.__name__, case, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Follows migrating.md: three ZooKeepers under load are replaced by pando on the same ports, and then pando by
 ZooKeeper again, while kazoo and Curator clients hold locks and leadership.
 
@@ -13,30 +12,27 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import threading
 
+import pytest
+from kazoo.client import KazooClient, KazooState
+from kazoo.exceptions import ConnectionLoss
+
+import command
+import ensemble
+import jvm
+import pages
+import pandotest
+import web
+import zkfiles
+import zkwire
+from pandotest import wait_until
+from zkfiles import differences, read_tree
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python"), str(HERE.parent / "docs")]
 
-import command  # noqa: E402
-import ensemble  # noqa: E402
-import jvm  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkfiles  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkfiles import differences, read_tree  # noqa: E402
-
-try:
-    from kazoo.client import KazooClient, KazooState
-    from kazoo.exceptions import ConnectionLoss
-except ImportError:
-    pandotest.skip("kazoo is missing (package python3-kazoo)")
+pytestmark = [pytest.mark.interop, pytest.mark.jars, pytest.mark.gate(stage="apps")]
 
 TIMEOUT = 600000
 # A ZooKeeper whose voter has gone over to another candidate waits initLimit ticks before it follows that one.
@@ -281,7 +277,15 @@ def move_back(t, guide, old, new, clients):
     clients.check(leader)
 
 
-def there_and_back(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if jvm.missing("curator"):
+        pandotest.skip("Curator is missing (package libcurator-recipes-java)")
+    logging.disable(logging.CRITICAL)
+
+
+def test_there_and_back(t):
+    """Sessions, locks and leadership survive the move to pando and back."""
     with contextlib.ExitStack() as stack:
         guide = Guide(stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-")))
         old = stack.enter_context(ensemble.Ensemble(pandotest.ZooKeeper,
@@ -296,17 +300,3 @@ def there_and_back(t):
         move_back(t, guide, old, new, clients)
         clients.kazoo.lock.release()
         t.ok(wait_until(lambda: clients.kazoo.wanted.is_acquired, "the waiter"), "the lock passes to the waiter")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if jvm.missing("curator"):
-        pandotest.skip("Curator is missing (package libcurator-recipes-java)")
-    logging.disable(logging.CRITICAL)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("sessions, locks and leadership survive the move to pando and back", there_and_back)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A million nodes: dumped from ZooKeeper, loaded into pando, and dumped again: the same, byte for byte. Prints how
 long each step took, and the CPU time of the command and of the server: where others work too, only that says much."""
 
@@ -9,12 +8,12 @@ import subprocess
 import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
+import pandotest
+from command import TOOL
+
+pytestmark = [pytest.mark.long, pytest.mark.interop]
 
 PARENTS, CHILDREN = 1000, 999
 
@@ -43,7 +42,15 @@ def step(what, server, *args, output=None):
           % (what, took, after[0] - before[0], after[1] - before[1]), flush=True)
 
 
-def million(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if pandotest.ZooKeeper.missing():
+        pandotest.skip("ZooKeeper needs %s" % pandotest.ZooKeeper.missing())
+    pandotest.ZooKeeper.memory = "3g"
+
+
+def test_million(t):
+    """A million nodes from ZooKeeper to pando."""
     with pandotest.ZooKeeper() as old, pandotest.Pandod() as new:
         source, first, second = (os.path.join(new.folder, name) for name in ("source", "first", "second"))
         with open(source, "w", encoding="utf-8") as out:
@@ -56,17 +63,3 @@ def million(t):
             step("dump from pando", new, "dump", "--plain", "/million", output=out)
         t.ok(filecmp.cmp(source, first, shallow=False), "ZooKeeper's is what was loaded")
         t.ok(filecmp.cmp(first, second, shallow=False), "pando's is the same")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if pandotest.ZooKeeper.missing():
-        pandotest.skip("ZooKeeper needs %s" % pandotest.ZooKeeper.missing())
-    pandotest.ZooKeeper.memory = "3g"
-    runner = pandotest.Runner(options, server_class)
-    runner.run("a million nodes from ZooKeeper to pando", million)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,25 +1,23 @@
-#!/usr/bin/env python3
 """The metrics, alert rules and dashboard against promtool, and /commands against ZooKeeper's AdminServer."""
 
 import json
-import os
 import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import command
+import pandotest
+import pki
+import web
+import zkwire
+from ensemble import Ensemble
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.interop, pytest.mark.jars]
 
 ROOT = pathlib.Path(pandotest.ROOT)
 RULES, RULE_TESTS = ROOT / "tools/deploy/monitoring/alerts.yml", ROOT / "tests/interop/alerts_test.yml"
@@ -40,7 +38,13 @@ def queries():
             for target in panel.get("targets", ())]
 
 
-def metrics(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if shutil.which("promtool") is None or pandotest.ZooKeeper.missing():
+        pandotest.skip("needs the packages prometheus and zookeeper")
+
+
+def test_metrics(t):
     """A leader with TLS, a CRL, a backup, an audit log and a gap in its history has every metric."""
     with tempfile.TemporaryDirectory() as folder, Ensemble(t.server_class, count=2, start=False) as e:
         ca, ports = pki.CA(folder), {member.number: web.Port() for member in e}
@@ -74,7 +78,7 @@ def metrics(t):
             promtool(t, "check", "metrics", text=port.get("/metrics").body)
 
 
-def rules(t):
+def test_rules(t):
     promtool(t, "check", "rules", RULES)
     promtool(t, "test", "rules", RULE_TESTS)
     alerts = re.findall(r"- alert: (\w+)", RULES.read_text())
@@ -82,7 +86,7 @@ def rules(t):
     t.eq(RULES.read_text().count("description:"), len(alerts), "and has a remedy")
 
 
-def dashboard(t):
+def test_dashboard(t):
     as_rules = [{"record": "panel%d" % i, "expr": query.replace("$__rate_interval", "1m")}
                 for i, query in enumerate(queries())]
     with tempfile.NamedTemporaryFile("w") as file:
@@ -108,7 +112,7 @@ def answers(server, port):
         return {name: port.command(name) for name in COMMANDS + ["monitor"]}
 
 
-def commands(t):
+def test_commands(t):
     class AdminServer(pandotest.ZooKeeper):
         more_jars = web.ADMIN_SERVER_JARS
 
@@ -125,16 +129,3 @@ def commands(t):
         t.eq(ours[name]["error"], theirs[name]["error"], name + "'s error")
     common = set(ours["monitor"]) & set(theirs["monitor"])
     t.ok({"version", "avg_latency", "server_state", "znode_count", "watch_count", "uptime"} <= common, str(common))
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    if shutil.which("promtool") is None or pandotest.ZooKeeper.missing():
-        pandotest.skip("needs the packages prometheus and zookeeper")
-    for case in (metrics, rules, dashboard, commands):
-        runner.run(case.__name__, case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,28 @@
-#!/usr/bin/env python3
 """Curator replaces its connection string with the addresses in /zookeeper/config, so after the members
 have moved, those must be the new ones."""
 
 import os
 import subprocess
-import sys
+
+import pytest
+
+import ensemble
+import jvm
+import pandotest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
-import ensemble  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
+pytestmark = [pytest.mark.interop, pytest.mark.jars]
 
 
-def move(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if jvm.missing("curator"):
+        pandotest.skip("Curator is missing (package libcurator-framework-java)")
+
+
+def test_move(t):
+    """Curator follows members that have moved."""
     with ensemble.Ensemble(t.server_class) as e:
         with e[1].client() as client:
             client.must("create", "/value", b"before")
@@ -42,16 +49,3 @@ def move(t):
                 t.ok(pandotest.wait_until(lambda: ask()[1] == "after", "a read"), "Curator finds another member")
             finally:
                 curator.kill()
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if jvm.missing("curator"):
-        pandotest.skip("Curator is missing (package libcurator-framework-java)")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("Curator follows members that have moved", move)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

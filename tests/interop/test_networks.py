@@ -1,33 +1,37 @@
-#!/usr/bin/env python3
 """The etcd and Consul ports behind a firewall that forgets, a slow link and TLS proxies. etcd gets the same requests
-and must do the same; with --apps so must Consul, and Traefik joins HAProxy."""
+and must do the same; in the variant apps so must Consul, and Traefik joins HAProxy."""
 
 import concurrent.futures
 import contextlib
 import json
-import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 import threading
 import types
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import apps  # noqa: E402
-import consul_cluster  # noqa: E402
-import ensemble  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from etcd_cluster import PATIENCE, etcdctl, try_etcdctl  # noqa: E402
-from grpc_wire import Connection, framed  # noqa: E402
-from programs import Service  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import apps
+import consul_cluster
+import ensemble
+import etcd_cluster
+import pandotest
+import pki
+import web
+from consul_cluster import b64
+from etcd_cluster import PATIENCE, etcdctl, try_etcdctl
+from grpc_wire import Connection, framed
+from programs import Service
+from proxy import Proxy
+from variants import Variant
+
+OPTIONS = {"apps": False}  # with Consul and Traefik
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.interop),
+    Variant("apps", pytest.mark.apps, apps=True),
+]
 
 FORGETS_S, BYTES_PER_S, VALUE = 40, 15000, "v" * 450000
 KERNEL = {"netfilter/nf_conntrack_tcp_timeout_established": FORGETS_S, "netfilter/nf_conntrack_tcp_loose": 0,
@@ -93,8 +97,17 @@ def consul_cases(consul):
             "a slow read": (slowly, consul, lambda near: near.read("large", raw="").body == VALUE.encode())}
 
 
-def firewall_and_slow_link(t):
-    """All at once, since they only wait."""
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcd="etcd-server", etcdctl="etcd-client", **{"/usr/sbin/haproxy": "haproxy"})
+    ensemble.enter()
+
+
+@pytest.mark.usefixtures("own_network")
+def test_firewall_and_slow_link(t):
+    """A firewall that forgets, and a slow link.
+
+    All at once, since they only wait."""
     subprocess.run(["nft", FIREWALL], check=True)
     subprocess.run(["ip", "link", "set", "lo", "mtu", "1500"], check=True)
     for name, value in KERNEL.items():
@@ -152,7 +165,7 @@ def use(t, ca, who, port, name):
     t.ok("etcd_server_has_leader 1" in curl(ca, who, port, "/metrics"), name + ": /metrics")
 
 
-def tls_proxies(t):
+def test_tls_proxies(t):
     with tempfile.TemporaryDirectory() as folder:
         ca, theirs = pki.CA(folder), web.Port()
         who, etcd = ca.member("member"), etcd_cluster.Etcd(start=False)
@@ -166,21 +179,3 @@ def tls_proxies(t):
                     near = web.Port()
                     with proxy(pathlib.Path(folder), ca, who, near, far):
                         use(t, ca, who, near, "%s behind %s" % (name, proxy.__name__))
-
-
-def main():
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--apps", action="store_true", help="with Consul and Traefik"))
-    etcd_cluster.need(etcd="etcd-server", etcdctl="etcd-client", **{"/usr/sbin/haproxy": "haproxy"})
-    ensemble.enter()
-    runner = pandotest.Runner(options, server_class)
-    runner.run("TLS proxies", tls_proxies)
-    if ensemble.uncuttable:
-        print("# skipping the firewall and the slow link: " + ensemble.uncuttable)
-    else:
-        runner.run("a firewall that forgets, and a slow link", firewall_and_slow_link)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

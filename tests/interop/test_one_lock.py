@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """pando's locks and elections beside other libraries', all with their defaults: never two holders, and a turn for each.
 
 A rival is a program that reads lines "take|drop|leader ID RECIPE PATH", and prints "holds ID" or "leader ID WHO".
---newest adds the rivals that Debian lacks, and the last release's command. The guide's table of libraries is read, and
+The variant newest adds go-zookeeper and the last release's command. The guide's table of libraries is read, and
 each of its cells is tried.
 """
 
@@ -17,17 +16,24 @@ import sys
 import threading
 import uuid
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import httpapi  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import registries  # noqa: E402
-import releases  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
+import command
+import httpapi
+import jvm
+import pandotest
+import registries
+import releases
+from command import PATIENCE, expect, pando
+from variants import Variant
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+OPTIONS = {"newest": False}
+VARIANTS = [
+    Variant("plain", pytest.mark.interop, pytest.mark.jars),
+    Variant("newest", pytest.mark.apps, newest=True),
+]
 
 READERS = "reader", "ReadLock", "lock -r", "lock -r --kazoo", "/locks?mode=read"
 ORDERS = "OTO", "TOT", "OOT", "TTO"  # of ours and theirs
@@ -198,7 +204,34 @@ def take_turns(t, w, queue):
         c.drop()
 
 
-def in_every_order(t, w, rival):
+def rivals(options):
+    return {name: name for name in ["Curator", "kazoo", *["go-zookeeper", "the last release"] * options.newest]}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if jvm.missing("curator"):
+        pandotest.skip("Apache Curator: " + jvm.missing("curator"))
+
+
+@pytest.fixture(scope="module")
+def newest(options):
+    return options.newest
+
+
+@pytest.fixture(scope="module")
+def w(t, newest):
+    with World(t, newest) as w:
+        yield w
+
+
+@pytest.fixture
+def rival(w, name):
+    return w.rivals[name]
+
+
+@pytest.mark.parametrize_by("name", rivals)
+def test_in_every_order(t, w, rival):
     for ours, recipe, order in itertools.product(w.ours, rival.recipes, ORDERS):
         path = new_path()
         take_turns(t, w, [w.join(*(ours if who == "O" else (rival, recipe)), path) for who in order])
@@ -251,7 +284,31 @@ def behaviour_beside(t, w, rival, recipe, ours):
     return "waits"
 
 
-def the_guides_table(t, w, newest):
+@pytest.mark.parametrize_by("name", rivals)
+def test_at_random(t, w, rival):
+    """Curator's recipes ignore each other, so each has a storm of its own."""
+    groups = [[recipe] for recipe in rival.recipes if recipe not in READERS and recipe != "writer"]
+    for recipes in groups + [["writer", "reader"]] * (rival is w.curator):
+        storm(t, w.ours + [(rival, recipe) for recipe in recipes] * (len(w.ours) // len(recipes)), 60)
+
+
+def storm(t, kinds, steps, midway=lambda: None):
+    dice, path, present = random.Random(1), new_path(), []
+    for step in itertools.count():
+        if step == steps // 2:
+            midway()
+        if step < steps and (len(present) < 2 or len(present) < 8 and dice.random() < 0.6):
+            present.append(Contender(*dice.choice(kinds), path))
+        elif present:
+            c = until("a holder among %s" % present, lambda: next((c for c in present if c.holds), None))
+            exclude_each_other(t, present)
+            c.drop()
+            present.remove(c)
+        else:
+            return
+
+
+def test_the_guides_table(t, w, newest):
     guide = pathlib.Path(pandotest.ROOT, "docs/use/recipes.md").read_text()
     table = guide[guide.index("| Library |"):].split("\n\n")[0].splitlines()[2:]
     rows = {cells[0]: cells[1:] for cells in (line.strip("| ").split(" | ") for line in table)}
@@ -273,53 +330,7 @@ def the_guides_table(t, w, newest):
     w.command.warnings.clear()
 
 
-def storm(t, kinds, steps, midway=lambda: None):
-    dice, path, present = random.Random(1), new_path(), []
-    for step in itertools.count():
-        if step == steps // 2:
-            midway()
-        if step < steps and (len(present) < 2 or len(present) < 8 and dice.random() < 0.6):
-            present.append(Contender(*dice.choice(kinds), path))
-        elif present:
-            c = until("a holder among %s" % present, lambda: next((c for c in present if c.holds), None))
-            exclude_each_other(t, present)
-            c.drop()
-            present.remove(c)
-        else:
-            return
-
-
-def at_random(t, w, rival):
-    """Curator's recipes ignore each other, so each has a storm of its own."""
-    groups = [[recipe] for recipe in rival.recipes if recipe not in READERS and recipe != "writer"]
-    for recipes in groups + [["writer", "reader"]] * (rival is w.curator):
-        storm(t, w.ours + [(rival, recipe) for recipe in recipes] * (len(w.ours) // len(recipes)), 60)
-
-
-def while_the_level_rises(t, newest):
-    def rise():
-        del server.settings["entryLevel"]
-        server.restart()
-
-    with t.server({"entryLevel": 10, "maxSessionTimeout": 600000}) as server, curator(server) as java:
-        ours = Command(server)
-        kinds = [(ours, "lock"), (java, "mutex")] + ([(Command(server, releases.tool(t)), "lock")] if newest else [])
-        name = ["lock", "/name", "--", "sh", "-c", "echo $PANDO_NODE"]
-        expect(t, pando(server, *name), 0, "-lock-0")
-        storm(t, kinds, 100, rise)
-        expect(t, pando(server, *name), 0, "_w__lock__0")
-
-
-def holders(t, w, path):
-    rows = map(json.loads, command.Tool(t, w.server).run("-o", "json", "holders", path)[1].splitlines())
-    nodes = [row["node"] for row in rows if row["held"]]
-    t.eq([one["node"] for one in w.http.api.get("/locks" + path)["holders"]], nodes, "the holders over HTTP")
-    tenures = w.http.api.get("/history/locks" + path)["tenures"]
-    t.eq([one["node"] for one in tenures if one["state"] == "holding"], nodes, "the holders in the history")
-    return nodes
-
-
-def readers_share(t, w):
+def test_readers_share(t, w):
     for recipe, kazoo_shares in ("lock -r", False), ("lock -r --kazoo", True):
         path = new_path()
         first = w.join(w.command, recipe, path)
@@ -332,7 +343,16 @@ def readers_share(t, w):
         take_turns(t, w, [first, *later, theirs])
 
 
-def a_latch_is_not_stranded(t, w):
+def holders(t, w, path):
+    rows = map(json.loads, command.Tool(t, w.server).run("-o", "json", "holders", path)[1].splitlines())
+    nodes = [row["node"] for row in rows if row["held"]]
+    t.eq([one["node"] for one in w.http.api.get("/locks" + path)["holders"]], nodes, "the holders over HTTP")
+    tenures = w.http.api.get("/history/locks" + path)["tenures"]
+    t.eq([one["node"] for one in tenures if one["state"] == "holding"], nodes, "the holders in the history")
+    return nodes
+
+
+def test_a_latch_is_not_stranded(t, w):
     """It ignores a change of the node that it watches, and then never hears of the deletion."""
     for recipe in "lock", "elect":
         path = new_path()
@@ -347,7 +367,7 @@ def a_latch_is_not_stranded(t, w):
         take_turns(t, w, queue)
 
 
-def kazoo_keeps_its_path(t, w):
+def test_kazoo_keeps_its_path(t, w):
     for library, recipe in (w.command, "lock"), (w.http, "/locks?mode=write"):
         path = new_path()
         queue = [w.join(library, recipe, path), w.join(w.kazoo, "Lock", path), w.join(library, recipe, path)]
@@ -358,7 +378,7 @@ def kazoo_keeps_its_path(t, w):
         t.ok(w.client.call("exists", path).value, "the path that kazoo has used")
 
 
-def a_recursive_delete_spares_them(t, w):
+def test_a_recursive_delete_spares_them(t, w):
     api = w.http.api
     for library, recipe in (w.command, "lock"), (w.kazoo, "Lock"), (w.curator, "mutex"), (w.curator, "latch"):
         top = new_path()
@@ -391,21 +411,15 @@ def a_recursive_delete_spares_them(t, w):
     t.eq(api.post("/txn", unless).status, 200, "a delete in a branch that does not run")
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda p: p.add_argument("--newest", action="store_true"))
-    if jvm.missing("curator"):
-        pandotest.skip("Apache Curator: " + jvm.missing("curator"))
-    runner = pandotest.Runner(options, server_class)
-    with World(runner, options.newest) as w:
-        for name, rival in w.rivals.items():
-            runner.run(name + " in every order", in_every_order, w, rival)
-            runner.run(name + " at random", at_random, w, rival)
-        runner.run("the guide's table", the_guides_table, w, options.newest)
-        for test in readers_share, a_latch_is_not_stranded, kazoo_keeps_its_path, a_recursive_delete_spares_them:
-            runner.run(test.__name__.replace("_", " "), test, w)
-    runner.run("while the level rises", while_the_level_rises, options.newest)
-    runner.finish()
+def test_while_the_level_rises(t, newest):
+    def rise():
+        del server.settings["entryLevel"]
+        server.restart()
 
-
-if __name__ == "__main__":
-    main()
+    with t.server({"entryLevel": 10, "maxSessionTimeout": 600000}) as server, curator(server) as java:
+        ours = Command(server)
+        kinds = [(ours, "lock"), (java, "mutex")] + ([(Command(server, releases.tool(t)), "lock")] if newest else [])
+        name = ["lock", "/name", "--", "sh", "-c", "echo $PANDO_NODE"]
+        expect(t, pando(server, *name), 0, "-lock-0")
+        storm(t, kinds, 100, rise)
+        expect(t, pando(server, *name), 0, "_w__lock__0")

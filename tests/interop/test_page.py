@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The web page in Chromium. All cases share one browser, and most one server, whose tree is imported from ZooKeeper's
 files so that its zxids are above 2^53. No case may leave an error, such as a violation of the page's policy, in the
 console."""
@@ -6,25 +5,31 @@ console."""
 import base64
 import json
 import os
-import sys
 import urllib.parse
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import browser  # noqa: E402
-import consul_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkfiles  # noqa: E402
-from browser import CONTROL, DELETE, DOWN, END, ENTER, ESCAPE, LEFT, RIGHT  # noqa: E402
-from command import Tool  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from history_load import SMALL_HISTORY, flood  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from webpage import SCRIPT, Page, checked, digest  # noqa: E402
+import browser
+import consul_cluster
+import httpapi
+import pandotest
+import web
+import zkfiles
+from browser import CONTROL, DELETE, DOWN, END, ENTER, ESCAPE, LEFT, RIGHT
+from command import Tool
+from ensemble import Ensemble
+from history_load import SMALL_HISTORY, flood
+from pandotest import wait_until
+from variants import Variant
+from webpage import SCRIPT, Page, digest
+
+OPTIONS = {
+    "children": 450,  # size of the large directory
+    "screenshots": None,  # save the views at a phone's width there
+}
+VARIANTS = [Variant("plain"), Variant("million", pytest.mark.long, children=1000000)]
+pytestmark = [pytest.mark.interop, pytest.mark.usefixtures("clean_console")]
+usual_size = pytest.mark.when(children=OPTIONS["children"])
 
 STATIC = os.path.join(pandotest.ROOT, "daemon", "front", "page", "static")
 OLD_SESSION = -0x0123456789abcdef
@@ -47,7 +52,28 @@ def data_of(server, path):
     return server.api.get("/nodes%s?raw" % path).body
 
 
-def files(t, page, server):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
+
+
+@pytest.fixture(scope="module")
+def page():
+    with Page() as page:
+        yield page
+
+
+@pytest.fixture(scope="module")
+def server(t, page):
+    with imported_server(t) as server:
+        server.start()
+        page.load(server.api.wait_ready().port)
+        yield server
+
+
+@usual_size
+def test_files(t, page, server):
     for name in os.listdir(STATIC):
         with open(os.path.join(STATIC, name), "rb") as source:
             t.eq(fetch(server.api.port, "/page/" + name)[::2], (200, source.read()), name)
@@ -60,7 +86,8 @@ def files(t, page, server):
     t.ok(loaded and all(url.startswith(page.base) for url in loaded), "requests: %r" % loaded)
 
 
-def markup_stays_text(t, page, server):
+@usual_size
+def test_markup_stays_text(t, page, server):
     name = "<script>window.hacked=1<img src=x onerror=window.hacked=1>"
     path, session = "/" + name, server.api.session()
     put(server, path, SCRIPT.encode())
@@ -80,7 +107,8 @@ def markup_stays_text(t, page, server):
     server.api.delete("/session", session)
 
 
-def policy_is_enforced(t, page, server):
+@usual_size
+def test_policy_is_enforced(t, page, server):
     violated = page.run("""
         const seen = new Set();
         return new Promise(resolve => {
@@ -99,7 +127,8 @@ def policy_is_enforced(t, page, server):
     page.errors()
 
 
-def odd_names(t, page, server):
+@usual_size
+def test_odd_names(t, page, server):
     names = ["100%", "%2e%2e", "a?b=c&d", "a#b", " a  b ", "a+b", "a\\b", "größe 木", "__proto__", "x\u202etxt"]
     put(server, "/odd")
     for name in names:
@@ -119,7 +148,8 @@ def odd_names(t, page, server):
     page.find("[data-code=bad_path]")
 
 
-def formats(t, page, server):
+@usual_size
+def test_formats(t, page, server):
     put(server, "/json", b'{"b":12345678901234567890,"2":[],"b":[1.0,"\\"}"]}')
     page.node("/json")
     t.eq(page.text("pre.data"), '{\n  "b": 12345678901234567890,\n  "2": [],\n  "b": [\n    1.0,\n    "\\"}"\n  ]\n}',
@@ -147,7 +177,8 @@ def formats(t, page, server):
     t.eq(server.api.get("/nodes/null")["data"], None, "null, saved untouched")
 
 
-def secrets(t, page, server):
+@usual_size
+def test_secrets(t, page, server):
     stored = "user=ann\npw={cipher}pando:1:prod:AAAAAAlabel1" + "A" * 74 + "==\nspring={cipher}00ff"
     put(server, "/secrets", stored.encode())
     page.node("/secrets")
@@ -185,7 +216,8 @@ def secrets(t, page, server):
     page.click("dialog button", "Discard")
 
 
-def large_numbers(t, page, server):
+@usual_size
+def test_large_numbers(t, page, server):
     stat = server.api.get("/nodes/old")["stat"]
     t.ok(int(float(stat["czxid"])) != stat["czxid"], "a double cannot hold this zxid")
     page.node("/old")
@@ -196,7 +228,8 @@ def large_numbers(t, page, server):
     page.selected("/old")
 
 
-def live(t, page, server):
+@usual_size
+def test_live(t, page, server):
     page.node("/live")
     page.find("[data-code=no_node]")
     page.find(".live .dot")
@@ -213,7 +246,8 @@ def live(t, page, server):
     page.gone("pre.data")
 
 
-def conflict(t, page, server):
+@usual_size
+def test_conflict(t, page, server):
     put(server, "/shared", b"base")
     page.node("/shared")
     page.edit("mine")
@@ -246,7 +280,8 @@ def conflict(t, page, server):
     t.eq(data_of(server, "/raced"), b"mine", "after a deletion")
 
 
-def keyboard(t, page, server):
+@usual_size
+def test_keyboard(t, page, server):
     for path in "/keys", "/keys/a", "/keys/a/deep", "/keys/b":
         put(server, path)
     page.go("members")
@@ -284,7 +319,8 @@ def keyboard(t, page, server):
     page.selected("/keys/a/deep")
 
 
-def themes(t, page, server):
+@usual_size
+def test_themes(t, page, server):
     def brightness():
         return page.run("return Number(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0])")
     for scheme in "light", "dark":
@@ -295,7 +331,7 @@ def themes(t, page, server):
     t.ok(brightness() > 128, "a choice outlasts a reload")
 
 
-def many_children(t, page, server):
+def test_many_children(t, page, server):
     total = t.options.children
     names = ["/many/%07d" % i for i in range(total)]
     with server.client() as client:
@@ -333,7 +369,8 @@ def many_children(t, page, server):
             client.must("multi", [("delete", name) for name in names[at:at + 5000]])
 
 
-def locks_and_sessions(t, page, server):
+@usual_size
+def test_locks_and_sessions(t, page, server):
     api = server.api
     ann, bob = api.session(), api.session()
     fence = api.put("/locks/jobs/nightly", b"ann", ann)["fence"]
@@ -355,7 +392,100 @@ def locks_and_sessions(t, page, server):
     page.gone("a[href$='/worker']")
 
 
-def locks_in_a_large_tree(t, page, server):
+@usual_size
+def test_history(t, page, server):
+    api, session = server.api, server.api.session()
+    api.put("/nodes/past/a?parents", SCRIPT.encode())
+    api.put("/nodes/past/a", b"second")
+    api.put("/locks/past", b"ann", session)
+    holder = api.get("/session", session)["id"]
+    api.delete("/session", session)
+    api.delete("/nodes/past?recursive")
+    page.node("/past")
+    page.click("button", "History")
+    page.find(".card", "closed")
+    page.find("tr", "ann")
+    in_row = ("[...document.querySelectorAll('tr')].find(row => row.querySelector('.badge')?.textContent === "
+              "arguments[0]).querySelectorAll('button')[arguments[1]].click()")
+    page.run(in_row, "changed", 0)
+    page.find("dialog pre.data", SCRIPT)
+    t.eq(page.run("return [window.hacked, document.querySelectorAll('dialog img').length]"), [None, 0], "old markup")
+    page.click("dialog button", "Close")
+    page.gone("dialog")
+    page.run(in_row, "changed", 1)
+    page.click("button", "Restore")
+    page.find("dialog tr", "/past/a")
+    page.find("dialog tr", "an HTTP request (from 127.0.0.1)")
+    page.click("dialog button", "Restore")
+    page.gone("dialog")
+    t.eq(data_of(server, "/past/a"), SCRIPT.encode(), "the state before that change")
+    page.go("sessions/" + holder)
+    page.find("tr", "ended")
+
+
+@usual_size
+def test_history_filter(t, page, server):
+    api = server.api
+    api.put("/nodes/busy/config?parents", b"old")
+    first = api.as_caller("ann:secret").put("/nodes/busy/config", b"new")["stat"]["mtime"]
+    wait_until(lambda: api.put("/nodes/tick", b"")["stat"]["mtime"] // 1000 > first // 1000, "the next second",
+               pause=0.1)
+    beats = ["/busy/beat%d" % i for i in range(4)]
+    with server.client() as client:
+        session = "0x%x" % (client.session.id % 2**64)
+        client.must("multi", [("create", path) for path in beats])
+        for i in range(3):
+            client.must("multi", [("set", path, b"%d" % (100 * i + k)) for k in range(100) for path in beats])
+        page.go("history/busy")
+        config = [("changed", "/busy/config", 1), ("created", "/busy/config", 1), ("created", "/busy", 1)]
+        born, beating = [("created", path, 1) for path in beats[::-1]], [("changed", path, 300) for path in beats[::-1]]
+        t.eq(page.changes(), beating + born + config, "heartbeats take a row each")
+        t.eq(page.text(".changes tbody tr").count(session), 1, "the session in a row")
+        page.find(".changes a[href='#/sessions/%s']" % session)
+        page.click(".changes button", "Values")
+        page.find("dialog pre.data", "299")
+        t.ok("Empty" in page.text("dialog .card", "Before the first"), "the values span the repeats")
+        page.click("dialog button", "Close")
+        page.click(".repeats")
+        page.find(".changes tr", "and 200 more")
+        client.must("set", beats[0], b"")
+        page.find(".repeats", "301 times")
+        client.close_session()
+    beating = [("changed", beats[0], 301)] + beating[:3]
+    for fields, want in [({"kind": "created"}, born + config[1:]), ({"author": "digest:ANN"}, config[:1]),
+                         ({"author": session}, beating + born), ({"author": "nobody"}, []),
+                         ({"until": first}, config), ({"since": first + 1000}, beating + born),
+                         ({"since": 1000, "scope": "node"}, config[2:])]:
+        page.filter(**{"kind": "", "author": "", "since": "", "until": "", **fields})
+        t.eq(page.changes(), want, "filtered by %s" % fields)
+    page.filter(scope="tree", fold=False)
+    t.eq(len(page.changes()), 50, "without folding")
+    page.click("button", "Show older")
+    page.find(".changes tr:nth-child(100)")
+    api.put("/nodes/busy/config?acl", {"acl": ["world:anyone:rw"]})
+    page.filter(author="ann")
+    page.find(".note", "leaves out 3 changes whose author you may not see")
+
+
+@usual_size
+def test_undo_beside_a_writer(t, page, server):
+    server.api.put("/nodes/undo/child?parents", b"v")
+    page.node("/undo/child")
+    page.click("button", "Delete")
+    page.click("dialog button", "Delete")
+    page.gone("dialog")
+    page.go("history/undo")
+    page.find(".commands tr", "delete: deleted /undo/child")
+    page.click(".commands button", "Undo")
+    page.find("dialog tr", "/undo/child")
+    server.api.put("/nodes/undo", b"beat")
+    page.click("dialog button", "Undo")
+    page.find(".commands tr", "undo: created /undo/child")
+    t.eq([data_of(server, path) for path in ("/undo", "/undo/child")], [b"beat", b"v"], "only the delete is undone")
+
+
+@usual_size
+def test_locks_in_a_large_tree(t, page, server):
     with server.client() as client:
         client.must("multi", [("create", "/wide")] + [("create", "/wide/%d" % i) for i in range(5001)])
         page.load(server.api.port, "locks")
@@ -367,7 +497,201 @@ def locks_in_a_large_tree(t, page, server):
         client.must("multi", [("delete", "/wide/%d" % i) for i in range(5001)] + [("delete", "/wide")])
 
 
-def locks_of_all_protocols(t, page):
+@usual_size
+def test_a_gap_without_times(t, page, server):
+    page.run("""import(new URL('changes.js', document.querySelector('script[type=module]').src)).then(module =>
+        window.said = module.omissions({ gap: { afterTime: 0, lastTime: 0, lastZxid: 15, text: 'of a snapshot' } })
+            .flat().filter(Boolean)[0].textContent)""")
+    page.until("the note", "return window.said")
+    t.ok(page.run("return window.said").startswith("Changes before zxid 0x10 are missing"), "no date")
+
+
+@usual_size
+def test_acl_editor(t, page, server):
+    root = server.api.as_caller("super:right")
+
+    def acl():
+        return root.get("/nodes/guarded?acl")["acl"]
+    put(server, "/guarded")
+    page.node("/guarded")
+    page.click(".card button", "Change")
+    page.click(".entry [value=d]")
+    page.click("dialog button", "Add an entry")
+    page.press("ip:nonsense" + ENTER)
+    page.find("dialog [data-code=bad_acl]")
+    page.type(".entry:last-child > input", "ip:10.0.0.0/8")
+    root.put("/nodes/guarded?acl", {"acl": ["world:anyone:ra", "x509:CN=%s:r" % SCRIPT]})
+    page.click("dialog button", "Save")
+    page.find("dialog tr", SCRIPT)
+    t.eq(acl()[0], "world:anyone:ra", "an ACL that was not seen stays")
+    page.click("dialog button", "Save")
+    page.find(".pane tr", "10.0.0.0/8")
+    t.eq(acl(), ["world:anyone:crwa", "ip:10.0.0.0/8:r"], "saved once it was seen")
+
+    root.put("/nodes/guarded?acl", {"acl": ["world:anyone:r", digest("ann:secret") + ":a"]})
+    page.node("/")
+    page.node("/guarded")
+    page.click(".card button", "Change")
+    page.click("dialog button", "Save")
+    page.find("dialog .problem", "a hash that you may not see")
+    page.click(".entry:last-child button", "Remove")
+    page.click("dialog button", "Save")
+    page.find("dialog [data-code=forbidden]")
+    page.click("dialog button", "Cancel")
+    t.eq(len(acl()), 2, "nothing is saved without admin")
+
+
+@usual_size
+def test_export(t, page, server):
+    tool, root, saved = Tool(t, server), server.api.as_caller("super:right"), os.path.join(page.folder, "out.jsonl")
+    with server.client(timeout=600000) as client:
+        client.must("multi", [("create", "/out", '"12"\n木\0'.encode()), ("create", "/out/binary", b"\xff\x00"),
+                              ("create", "/out/null", None)] + [("create", "/out/n%d" % i) for i in range(510)])
+        client.must("create", "/out/ephemeral", flags=1)
+        root.put("/nodes/out/box?container", b"")
+        root.put("/nodes/out/box/n-?json&sequential", {"acl": ["world:anyone:ra", digest("ann:secret") + ":w"]})
+        page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=page.folder)
+        page.node("/out")
+        page.click(".heading button", "Export")
+        page.click("dialog button", "Export")
+        wait_until(lambda: os.path.exists(saved) and os.path.getsize(saved), "the download", 600)  # a request per node
+        dumped = [json.loads(line) for line in tool.must("dump", "/out").splitlines()]
+    with open(saved, encoding="utf-8") as file:
+        lines = [json.loads(line) for line in file]
+    for line in lines + dumped:
+        line["stat"] = [line["stat"][key] for key in ("mzxid", "pzxid", "cversion", "numChildren", "ephemeralOwner")]
+    t.eq(lines, dumped, "the same as pando dump")
+    t.eq(tool.run("load", "--as", "/in", saved)[0], 0, "pando load reads it")
+    t.eq(tool.must("dump", "-p", "/in"), tool.must("dump", "-p", "/out").replace('"/out', '"/in'), "the copy")
+    for acl, says in ([], "may not read /out/n1"), (["world:anyone:r"], "whole ACL of /out/n1"):
+        root.put("/nodes/out/n1?acl", {"acl": acl + [digest("ann:secret") + ":a"]})
+        page.click(".heading button", "Export")
+        page.click("dialog button", "Export")
+        page.find("dialog .problem", says)
+        page.click("dialog button", "Cancel")
+        page.gone("dialog")
+    t.eq([name for name in os.listdir(page.folder) if ".jsonl" in name], ["out.jsonl"], "no incomplete file")
+
+
+@usual_size
+def test_phone(t, page, server):
+    def fits(what):
+        if t.options.screenshots:
+            page.screenshot(os.path.join(t.options.screenshots, what + ".png"))
+        t.eq(page.run("""
+            return [...document.querySelectorAll('body *')].filter(e => {
+                const box = e.getBoundingClientRect(), card = e.closest('.card, dialog')?.getBoundingClientRect();
+                return box.width > 0 && (box.left < 0 || box.right > (card?.right ?? 390) + 1);
+            }).map(e => e.outerHTML.slice(0, 80)).slice(0, 3)"""), [], "what is cut off in " + what)
+    path, session = "/phone/a-service-with-a-name-that-is-much-too-long-for-one-line", server.api.session()
+    for data in b"", b"1", b'{"replicas": 3}':
+        server.api.as_caller("ann:secret").put("/nodes%s?parents" % path, data)
+    server.api.put("/locks" + path, b"worker-1.example.org", session)
+    page.devtools("Emulation.setDeviceMetricsOverride", width=390, height=844, deviceScaleFactor=1, mobile=False)
+    try:
+        for view, shown in [("locks", ".line"), ("sessions", "td"), ("members", "td"), ("metrics", ".chart"),
+                            ("history" + path, ".repeats"), ("tree" + path, ".pane .line")]:
+            page.go(view)
+            page.find("[aria-current]", view.partition("/")[0].title())
+            page.find(shown)
+            fits(view.partition("/")[0])
+        page.click(".card button", "Change")
+        page.find(".entry")
+        fits("acl")
+        page.click("dialog button", "Cancel")
+    finally:
+        page.devtools("Emulation.clearDeviceMetricsOverride")
+        server.api.delete("/session", session)
+
+
+@usual_size
+def test_charts(t, page, server):
+    page.go("metrics")
+
+    def plotted():
+        put(server, "/load")
+        legends = page.texts(".legend")
+        return len(legends) > 2 and not legends[0].endswith(("writes 0", "–")) and "–" not in legends[2]
+    wait_until(plotted, "a rate and a latency of writes", pause=0.2)
+    page.until("a line", "return document.querySelector('.chart .s1').getAttribute('d').includes('L')")
+    t.eq(page.run("""
+        const histogram = (a, b, count) => ({ count, buckets: [{ le: 1, count: a }, { le: 3, count: b }] });
+        return import('/page/metrics.js').then(({ quantile }) =>
+            [0.125, 0.5, 0.99].map(share => quantile(histogram(5, 5, 5), histogram(7, 11, 13), share)))"""),
+         [0.5, 2, 3], "quantiles of what was added")
+
+
+@usual_size
+def test_lost_connection(t, page, server):
+    put(server, "/steady", b"before")
+    page.node("/steady")
+    page.edit("typed meanwhile")
+    server.kill9()
+    page.find("#banner", "Connection lost")
+    page.click("button", "Save")
+    page.find(".editor [data-code=outcome_unknown]")
+    page.row("/steady")
+    server.start()
+    server.api.wait_ready()
+    page.gone("#banner div")
+    page.find(".live .dot")
+    page.save()
+    t.eq(data_of(server, "/steady"), b"typed meanwhile", "saved after the restart")
+
+
+@usual_size
+def test_logins(t, page, server):
+    root, alice = server.api.as_caller("super:right"), "alice:p\u00e4ss:word"
+    root.put("/nodes/private?json", {"data": "secret", "acl": [digest(alice) + ":rw"]})
+    status, headers, _ = fetch(server.api.port, "/v1/nodes/private", {"X-Requested-With": "pando"})
+    t.eq((status, headers["WWW-Authenticate"]), (401, None), "no challenge for the browser")
+    page.node("/private")
+    page.log_in("alice", "wrong")
+    page.find(".pane [data-code=forbidden]")
+    page.log_in(*alice.split(":", 1))
+    page.find("pre.data", "secret")
+    page.find(".live .dot")
+    stored = page.run("return JSON.stringify([localStorage, sessionStorage, document.cookie, location.href])")
+    t.ok("alice" not in stored and base64.b64encode(b"ali").decode() not in stored, "kept nowhere: " + stored)
+    page.click("#login", "Log out alice")
+    page.selected("/")
+    page.node("/private")
+    page.find(".pane [data-code=forbidden]")
+    t.eq(page.texts("pre.data"), [], "after logging out")
+
+    policy = "mode enforce\ngrant dev r /jobs\nbind dev %s\n" % digest(alice)
+    root.put("/locks/jobs/guarded", b"carol", root.session())
+    t.eq(root.put("/nodes/zookeeper/access?json", {"data": policy, "acl": ["super::cdrwa"]}).status, 201, "roles")
+    page.node("/")
+    page.log_in(*alice.split(":", 1))
+    page.row("/jobs/guarded")
+    page.find(".pane h1", "jobs")
+    page.node("/")
+    page.row("/jobs")
+    page.go("sessions")
+    page.find(".note", "monitor right")
+    page.find("tr", "/jobs/guarded")
+    page.go("locks")
+    page.find(".line", "carol")
+
+
+@usual_size
+def test_role_limits(t, page):
+    with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest("super:right").partition(":")[2]}) as s:
+        policy = b"mode enforce\ngrant all rwm /\nbind all world:anyone\nlimit all write-bytes 1\nlimit all sessions 9"
+        Tool(t, s).must("--auth", "digest:super:right", "access", "load", "-", data=policy)
+        with s.client(timeout=600000) as client:
+            for _ in range(50):
+                client.send("set", "/", b"x" * 1000)
+            page.load(s.api.port, "metrics")
+            t.ok("1 of 9" in page.text("tbody tr", "1 connection held back"), "a role's sessions")
+            page.go("sessions")
+            page.find(".badge.warn", "all, held back")
+        page.open("about:blank")
+
+
+@usual_size
+def test_locks_of_all_protocols(t, page):
     consul, etcd = consul_cluster.Client(), web.Port()
     with httpapi.serve(t, {"consulAddress": consul.address, "etcdAddress": etcd.address}) as server, \
             server.client(timeout=600000) as client:
@@ -436,15 +760,8 @@ def locks_of_all_protocols(t, page):
         page.open("about:blank")
 
 
-def a_gap_without_times(t, page, server):
-    page.run("""import(new URL('changes.js', document.querySelector('script[type=module]').src)).then(module =>
-        window.said = module.omissions({ gap: { afterTime: 0, lastTime: 0, lastZxid: 15, text: 'of a snapshot' } })
-            .flat().filter(Boolean)[0].textContent)""")
-    page.until("the note", "return window.said")
-    t.ok(page.run("return window.said").startswith("Changes before zxid 0x10 are missing"), "no date")
-
-
-def ending_a_session(t, page):
+@usual_size
+def test_ending_a_session(t, page):
     with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest("super:right")[7:]}) as server, \
             server.client(timeout=600000) as client:
         client.must("create", "/worker", flags=1)
@@ -468,96 +785,8 @@ def ending_a_session(t, page):
         page.open("about:blank")
 
 
-def history(t, page, server):
-    api, session = server.api, server.api.session()
-    api.put("/nodes/past/a?parents", SCRIPT.encode())
-    api.put("/nodes/past/a", b"second")
-    api.put("/locks/past", b"ann", session)
-    holder = api.get("/session", session)["id"]
-    api.delete("/session", session)
-    api.delete("/nodes/past?recursive")
-    page.node("/past")
-    page.click("button", "History")
-    page.find(".card", "closed")
-    page.find("tr", "ann")
-    in_row = ("[...document.querySelectorAll('tr')].find(row => row.querySelector('.badge')?.textContent === "
-              "arguments[0]).querySelectorAll('button')[arguments[1]].click()")
-    page.run(in_row, "changed", 0)
-    page.find("dialog pre.data", SCRIPT)
-    t.eq(page.run("return [window.hacked, document.querySelectorAll('dialog img').length]"), [None, 0], "old markup")
-    page.click("dialog button", "Close")
-    page.gone("dialog")
-    page.run(in_row, "changed", 1)
-    page.click("button", "Restore")
-    page.find("dialog tr", "/past/a")
-    page.find("dialog tr", "an HTTP request (from 127.0.0.1)")
-    page.click("dialog button", "Restore")
-    page.gone("dialog")
-    t.eq(data_of(server, "/past/a"), SCRIPT.encode(), "the state before that change")
-    page.go("sessions/" + holder)
-    page.find("tr", "ended")
-
-
-def undo_beside_a_writer(t, page, server):
-    server.api.put("/nodes/undo/child?parents", b"v")
-    page.node("/undo/child")
-    page.click("button", "Delete")
-    page.click("dialog button", "Delete")
-    page.gone("dialog")
-    page.go("history/undo")
-    page.find(".commands tr", "delete: deleted /undo/child")
-    page.click(".commands button", "Undo")
-    page.find("dialog tr", "/undo/child")
-    server.api.put("/nodes/undo", b"beat")
-    page.click("dialog button", "Undo")
-    page.find(".commands tr", "undo: created /undo/child")
-    t.eq([data_of(server, path) for path in ("/undo", "/undo/child")], [b"beat", b"v"], "only the delete is undone")
-
-
-def history_filter(t, page, server):
-    api = server.api
-    api.put("/nodes/busy/config?parents", b"old")
-    first = api.as_caller("ann:secret").put("/nodes/busy/config", b"new")["stat"]["mtime"]
-    wait_until(lambda: api.put("/nodes/tick", b"")["stat"]["mtime"] // 1000 > first // 1000, "the next second",
-               pause=0.1)
-    beats = ["/busy/beat%d" % i for i in range(4)]
-    with server.client() as client:
-        session = "0x%x" % (client.session.id % 2**64)
-        client.must("multi", [("create", path) for path in beats])
-        for i in range(3):
-            client.must("multi", [("set", path, b"%d" % (100 * i + k)) for k in range(100) for path in beats])
-        page.go("history/busy")
-        config = [("changed", "/busy/config", 1), ("created", "/busy/config", 1), ("created", "/busy", 1)]
-        born, beating = [("created", path, 1) for path in beats[::-1]], [("changed", path, 300) for path in beats[::-1]]
-        t.eq(page.changes(), beating + born + config, "heartbeats take a row each")
-        t.eq(page.text(".changes tbody tr").count(session), 1, "the session in a row")
-        page.find(".changes a[href='#/sessions/%s']" % session)
-        page.click(".changes button", "Values")
-        page.find("dialog pre.data", "299")
-        t.ok("Empty" in page.text("dialog .card", "Before the first"), "the values span the repeats")
-        page.click("dialog button", "Close")
-        page.click(".repeats")
-        page.find(".changes tr", "and 200 more")
-        client.must("set", beats[0], b"")
-        page.find(".repeats", "301 times")
-        client.close_session()
-    beating = [("changed", beats[0], 301)] + beating[:3]
-    for fields, want in [({"kind": "created"}, born + config[1:]), ({"author": "digest:ANN"}, config[:1]),
-                         ({"author": session}, beating + born), ({"author": "nobody"}, []),
-                         ({"until": first}, config), ({"since": first + 1000}, beating + born),
-                         ({"since": 1000, "scope": "node"}, config[2:])]:
-        page.filter(**{"kind": "", "author": "", "since": "", "until": "", **fields})
-        t.eq(page.changes(), want, "filtered by %s" % fields)
-    page.filter(scope="tree", fold=False)
-    t.eq(len(page.changes()), 50, "without folding")
-    page.click("button", "Show older")
-    page.find(".changes tr:nth-child(100)")
-    api.put("/nodes/busy/config?acl", {"acl": ["world:anyone:rw"]})
-    page.filter(author="ann")
-    page.find(".note", "leaves out 3 changes whose author you may not see")
-
-
-def an_old_mistake(t, page):
+@usual_size
+def test_an_old_mistake(t, page):
     with httpapi.serve(t, {"unsafeNoFsync": "yes"}) as server, server.client() as client:
         client.must("multi", [("create", path, b"v") for path in ("/app", "/app/beat", "/app/db")])
         client.must("delete", "/app/db")
@@ -574,7 +803,8 @@ def an_old_mistake(t, page):
         t.eq(page.changes(), [("deleted", "/app/db", 1)], "a filter searches on by itself")
 
 
-def lost_detail(t, page):
+@usual_size
+def test_lost_detail(t, page):
     with httpapi.serve(t, {**SMALL_HISTORY, "history.exclude": "/app/secrets"}) as server:
         for path in "/app", "/app/beat", "/app/db", "/app/secrets":
             put(server, path, b"old")
@@ -596,170 +826,8 @@ def lost_detail(t, page):
         page.open("about:blank")
 
 
-def acl_editor(t, page, server):
-    root = server.api.as_caller("super:right")
-
-    def acl():
-        return root.get("/nodes/guarded?acl")["acl"]
-    put(server, "/guarded")
-    page.node("/guarded")
-    page.click(".card button", "Change")
-    page.click(".entry [value=d]")
-    page.click("dialog button", "Add an entry")
-    page.press("ip:nonsense" + ENTER)
-    page.find("dialog [data-code=bad_acl]")
-    page.type(".entry:last-child > input", "ip:10.0.0.0/8")
-    root.put("/nodes/guarded?acl", {"acl": ["world:anyone:ra", "x509:CN=%s:r" % SCRIPT]})
-    page.click("dialog button", "Save")
-    page.find("dialog tr", SCRIPT)
-    t.eq(acl()[0], "world:anyone:ra", "an ACL that was not seen stays")
-    page.click("dialog button", "Save")
-    page.find(".pane tr", "10.0.0.0/8")
-    t.eq(acl(), ["world:anyone:crwa", "ip:10.0.0.0/8:r"], "saved once it was seen")
-
-    root.put("/nodes/guarded?acl", {"acl": ["world:anyone:r", digest("ann:secret") + ":a"]})
-    page.node("/")
-    page.node("/guarded")
-    page.click(".card button", "Change")
-    page.click("dialog button", "Save")
-    page.find("dialog .problem", "a hash that you may not see")
-    page.click(".entry:last-child button", "Remove")
-    page.click("dialog button", "Save")
-    page.find("dialog [data-code=forbidden]")
-    page.click("dialog button", "Cancel")
-    t.eq(len(acl()), 2, "nothing is saved without admin")
-
-
-def export(t, page, server):
-    tool, root, saved = Tool(t, server), server.api.as_caller("super:right"), os.path.join(page.folder, "out.jsonl")
-    with server.client(timeout=600000) as client:
-        client.must("multi", [("create", "/out", '"12"\n木\0'.encode()), ("create", "/out/binary", b"\xff\x00"),
-                              ("create", "/out/null", None)] + [("create", "/out/n%d" % i) for i in range(510)])
-        client.must("create", "/out/ephemeral", flags=1)
-        root.put("/nodes/out/box?container", b"")
-        root.put("/nodes/out/box/n-?json&sequential", {"acl": ["world:anyone:ra", digest("ann:secret") + ":w"]})
-        page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=page.folder)
-        page.node("/out")
-        page.click(".heading button", "Export")
-        page.click("dialog button", "Export")
-        wait_until(lambda: os.path.exists(saved) and os.path.getsize(saved), "the download", 600)  # a request per node
-        dumped = [json.loads(line) for line in tool.must("dump", "/out").splitlines()]
-    with open(saved, encoding="utf-8") as file:
-        lines = [json.loads(line) for line in file]
-    for line in lines + dumped:
-        line["stat"] = [line["stat"][key] for key in ("mzxid", "pzxid", "cversion", "numChildren", "ephemeralOwner")]
-    t.eq(lines, dumped, "the same as pando dump")
-    t.eq(tool.run("load", "--as", "/in", saved)[0], 0, "pando load reads it")
-    t.eq(tool.must("dump", "-p", "/in"), tool.must("dump", "-p", "/out").replace('"/out', '"/in'), "the copy")
-    for acl, says in ([], "may not read /out/n1"), (["world:anyone:r"], "whole ACL of /out/n1"):
-        root.put("/nodes/out/n1?acl", {"acl": acl + [digest("ann:secret") + ":a"]})
-        page.click(".heading button", "Export")
-        page.click("dialog button", "Export")
-        page.find("dialog .problem", says)
-        page.click("dialog button", "Cancel")
-        page.gone("dialog")
-    t.eq([name for name in os.listdir(page.folder) if ".jsonl" in name], ["out.jsonl"], "no incomplete file")
-
-
-def phone(t, page, server):
-    def fits(what):
-        if t.options.screenshots:
-            page.screenshot(os.path.join(t.options.screenshots, what + ".png"))
-        t.eq(page.run("""
-            return [...document.querySelectorAll('body *')].filter(e => {
-                const box = e.getBoundingClientRect(), card = e.closest('.card, dialog')?.getBoundingClientRect();
-                return box.width > 0 && (box.left < 0 || box.right > (card?.right ?? 390) + 1);
-            }).map(e => e.outerHTML.slice(0, 80)).slice(0, 3)"""), [], "what is cut off in " + what)
-    path, session = "/phone/a-service-with-a-name-that-is-much-too-long-for-one-line", server.api.session()
-    for data in b"", b"1", b'{"replicas": 3}':
-        server.api.as_caller("ann:secret").put("/nodes%s?parents" % path, data)
-    server.api.put("/locks" + path, b"worker-1.example.org", session)
-    page.devtools("Emulation.setDeviceMetricsOverride", width=390, height=844, deviceScaleFactor=1, mobile=False)
-    try:
-        for view, shown in [("locks", ".line"), ("sessions", "td"), ("members", "td"), ("metrics", ".chart"),
-                            ("history" + path, ".repeats"), ("tree" + path, ".pane .line")]:
-            page.go(view)
-            page.find("[aria-current]", view.partition("/")[0].title())
-            page.find(shown)
-            fits(view.partition("/")[0])
-        page.click(".card button", "Change")
-        page.find(".entry")
-        fits("acl")
-        page.click("dialog button", "Cancel")
-    finally:
-        page.devtools("Emulation.clearDeviceMetricsOverride")
-        server.api.delete("/session", session)
-
-
-def charts(t, page, server):
-    page.go("metrics")
-
-    def plotted():
-        put(server, "/load")
-        legends = page.texts(".legend")
-        return len(legends) > 2 and not legends[0].endswith(("writes 0", "–")) and "–" not in legends[2]
-    wait_until(plotted, "a rate and a latency of writes", pause=0.2)
-    page.until("a line", "return document.querySelector('.chart .s1').getAttribute('d').includes('L')")
-    t.eq(page.run("""
-        const histogram = (a, b, count) => ({ count, buckets: [{ le: 1, count: a }, { le: 3, count: b }] });
-        return import('/page/metrics.js').then(({ quantile }) =>
-            [0.125, 0.5, 0.99].map(share => quantile(histogram(5, 5, 5), histogram(7, 11, 13), share)))"""),
-         [0.5, 2, 3], "quantiles of what was added")
-
-
-def lost_connection(t, page, server):
-    put(server, "/steady", b"before")
-    page.node("/steady")
-    page.edit("typed meanwhile")
-    server.kill9()
-    page.find("#banner", "Connection lost")
-    page.click("button", "Save")
-    page.find(".editor [data-code=outcome_unknown]")
-    page.row("/steady")
-    server.start()
-    server.api.wait_ready()
-    page.gone("#banner div")
-    page.find(".live .dot")
-    page.save()
-    t.eq(data_of(server, "/steady"), b"typed meanwhile", "saved after the restart")
-
-
-def logins(t, page, server):
-    root, alice = server.api.as_caller("super:right"), "alice:p\u00e4ss:word"
-    root.put("/nodes/private?json", {"data": "secret", "acl": [digest(alice) + ":rw"]})
-    status, headers, _ = fetch(server.api.port, "/v1/nodes/private", {"X-Requested-With": "pando"})
-    t.eq((status, headers["WWW-Authenticate"]), (401, None), "no challenge for the browser")
-    page.node("/private")
-    page.log_in("alice", "wrong")
-    page.find(".pane [data-code=forbidden]")
-    page.log_in(*alice.split(":", 1))
-    page.find("pre.data", "secret")
-    page.find(".live .dot")
-    stored = page.run("return JSON.stringify([localStorage, sessionStorage, document.cookie, location.href])")
-    t.ok("alice" not in stored and base64.b64encode(b"ali").decode() not in stored, "kept nowhere: " + stored)
-    page.click("#login", "Log out alice")
-    page.selected("/")
-    page.node("/private")
-    page.find(".pane [data-code=forbidden]")
-    t.eq(page.texts("pre.data"), [], "after logging out")
-
-    policy = "mode enforce\ngrant dev r /jobs\nbind dev %s\n" % digest(alice)
-    root.put("/locks/jobs/guarded", b"carol", root.session())
-    t.eq(root.put("/nodes/zookeeper/access?json", {"data": policy, "acl": ["super::cdrwa"]}).status, 201, "roles")
-    page.node("/")
-    page.log_in(*alice.split(":", 1))
-    page.row("/jobs/guarded")
-    page.find(".pane h1", "jobs")
-    page.node("/")
-    page.row("/jobs")
-    page.go("sessions")
-    page.find(".note", "monitor right")
-    page.find("tr", "/jobs/guarded")
-    page.go("locks")
-    page.find(".line", "carol")
-
-
-def members(t, page):
+@usual_size
+def test_members(t, page):
     with Ensemble(t.server_class, start=False) as ensemble:
         for member in ensemble:
             member.api = httpapi.Api(pandotest.free_port())
@@ -793,20 +861,6 @@ def members(t, page):
         t.ok("no leader" in page.text(".pane [data-code=unavailable]"), "the tree says why it is empty")
 
 
-def role_limits(t, page):
-    with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest("super:right").partition(":")[2]}) as s:
-        policy = b"mode enforce\ngrant all rwm /\nbind all world:anyone\nlimit all write-bytes 1\nlimit all sessions 9"
-        Tool(t, s).must("--auth", "digest:super:right", "access", "load", "-", data=policy)
-        with s.client(timeout=600000) as client:
-            for _ in range(50):
-                client.send("set", "/", b"x" * 1000)
-            page.load(s.api.port, "metrics")
-            t.ok("1 of 9" in page.text("tbody tr", "1 connection held back"), "a role's sessions")
-            page.go("sessions")
-            page.find(".badge.warn", "all, held back")
-        page.open("about:blank")
-
-
 def imported_server(t):
     history = zkfiles.History(epoch=1 << 22)
     empty = history.snapshot()
@@ -822,32 +876,3 @@ def imported_server(t):
     assert said.returncode == 0, said.stderr
     server.api, server.admin_port = httpapi.Api(ports[0]), ports[1]
     return server
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--children", type=int, default=450, help="size of the large directory")
-        parser.add_argument("--screenshots", metavar="DIRECTORY", help="save the views at a phone's width there")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    if browser.missing():
-        pandotest.skip("chromium and chromium-driver")
-    with Page() as page:
-        with imported_server(t) as server:
-            server.start()
-            page.load(server.api.wait_ready().port)
-            for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, secrets, large_numbers,
-                         live, conflict, keyboard, themes, many_children, locks_and_sessions, history, history_filter,
-                         undo_beside_a_writer, locks_in_a_large_tree,
-                         a_gap_without_times, acl_editor, export, phone, charts, lost_connection, logins):
-                t.run(case.__name__, checked, case, page, server)
-        t.run("role limits", checked, role_limits, page)
-        t.run("locks_of_all_protocols", checked, locks_of_all_protocols, page)
-        t.run("ending_a_session", checked, ending_a_session, page)
-        t.run("an_old_mistake", checked, an_old_mistake, page)
-        t.run("lost_detail", checked, lost_detail, page)
-        t.run("members", checked, members, page)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """An administrator's work in the web page: three members with enforced roles, a tree like Kafka's, and a client that
 keeps writing. The pando command is the judge of what the page copies, moves, imports and undoes."""
 
@@ -6,20 +5,28 @@ import contextlib
 import json
 import os
 import subprocess
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import browser  # noqa: E402
-import command  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-from browser import ENTER, ESCAPE  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from webpage import SCRIPT, Page, checked, digest  # noqa: E402
+import browser
+import command
+import httpapi
+import pandotest
+from browser import ENTER, ESCAPE
+from ensemble import Ensemble
+from variants import Variant
+from webpage import SCRIPT, Page, digest
+
+OPTIONS = {
+    "screenshots": None,  # save the views there, in both themes
+    "long": False,  # also refused copies, and an undo of 20 MB
+}
+pytestmark = [pytest.mark.interop, pytest.mark.usefixtures("clean_console")]
+VARIANTS = [
+    Variant("plain"),
+    Variant("long", pytest.mark.long, long=True),
+]
 
 SUPER = "super:right"
 YAML = """# The shop
@@ -104,7 +111,38 @@ def delete_subtree(page, path):
     page.find("#notice", "Deleted")
 
 
-def children(t, page, site):
+@pytest.fixture(scope="module")
+def page():
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
+    with Page(size=(1200, 860)) as page:
+        yield page
+
+
+@pytest.fixture(scope="module")
+def site(t, page):
+    settings = {"DigestAuthenticationProvider.superDigest": digest(SUPER)[7:], "maxSessionTimeout": 600000,
+                "initialZxid": 1 << 54}
+    with Ensemble(t.server_class, settings=settings, start=False) as ensemble:
+        for member in ensemble:
+            member.api = httpapi.Api(pandotest.free_port())
+            member.own = {"httpAddress": "127.0.0.1:%d" % member.api.port}
+            member.start()
+        ensemble.wait_whole()
+        site = PageEnsemble(t, page, ensemble)
+        plant(site)
+        with brokers(site):
+            site.visit(site.team)
+            page.selected("/kafka")
+            yield site
+
+
+@pytest.fixture(autouse=True)
+def closed_dialogs(page, site):
+    page.run("document.querySelectorAll('dialog').forEach(dialog => dialog.close())")
+
+
+def test_children(t, page, site):
     for name, text in ("large", "木" * 300000), ("markup", SCRIPT), ("raw", "\0\1"):
         site.put("/kafka/config/" + name, text)
     site.api.put("/nodes/kafka/config/users?json", {"data": "hidden", "acl": ["ip:10.0.0.1:r"]})
@@ -120,7 +158,7 @@ def children(t, page, site):
     site.must("delete", "/kafka/config/users")
 
 
-def highlighting(t, page, site):
+def test_highlighting(t, page, site):
     for name, text, keys, comments in [
             ("app.yml", YAML, ["server", "port", "url", "hosts", "name", "banner", "markup"], 2),
             ("server", PROPERTIES, ["log.dirs", "log.retention.hours"], 1)]:
@@ -136,7 +174,7 @@ def highlighting(t, page, site):
          "short texts that the colours change")
 
 
-def search(t, page, site):
+def test_search(t, page, site):
     page.node("/")
     page.find(".card", "Your subtrees")
     page.press("/broker-2")
@@ -158,7 +196,7 @@ def search(t, page, site):
         return location.hash === before;"""), "Enter in the empty box opens no result of an earlier search")
 
 
-def undo_on_the_spot(t, page, site):
+def test_undo_on_the_spot(t, page, site):
     path = "/kafka/brokers/topics/orders"
     before = site.must("dump", "-p", path)
     page.node(path)
@@ -195,30 +233,7 @@ def undo_on_the_spot(t, page, site):
     t.eq(site.must("get", "/solr/shared"), "old", "without the admin permission")
 
 
-def large_undo(t, page, site):
-    total, value = 998, b"v" * 20000
-    with site.client() as client:
-        client.must("create", "/kafka/big")
-        for at in range(0, total, 20):
-            client.must("multi", [("create", "/kafka/big/%d" % i, value) for i in range(at, min(at + 20, total))])
-        client.close_session()
-    before = site.state("/kafka/big")
-    delete_subtree(page, "/kafka/big")
-    page.click("#notice button", "Undo")
-    page.find("dialog", "transactions")
-    site.look("undo-large")
-    page.click("dialog button", "Undo")
-    page.selected("/kafka/big")
-    t.ok(site.state("/kafka/big") == before, "all nodes are back")
-    for i in range(site.api.get("/history")["maxUndoBytes"] // 10**6 + 1):
-        site.put("/kafka/big/%d" % i, "v" * 10**6)
-    page.click("button", "Delete")
-    t.eq((page.text("dialog code"), page.texts("dialog button")), ("pando delete -r /kafka/big", ["Close"]),
-         "what the page could not undo, it does not delete")
-    site.must("delete", "-r", "/kafka/big")
-
-
-def copy_move_import(t, page, site):
+def test_copy_move_import(t, page, site):
     with site.client() as client:
         client.must("multi", [("create", "/solr/a", None), ("create", "/solr/a/q"), ("create", "/solr/a/ids"),
                               ("create", "/solr/a/raw"), ("set", "/solr/a/raw", b"\xff\0")])
@@ -253,36 +268,7 @@ def copy_move_import(t, page, site):
     t.eq((site.must("dump", "-p", "/solr"), site.exists("/kafka/c")), (before, False), "a move is undone")
 
 
-def refused_copies(t, page, site):
-    large = "/solr/it's $(large)"
-    with site.client() as client:
-        client.must("multi", [("create", large)] + [("create", "%s/%d" % (large, i)) for i in range(1000)])
-        client.close_session()
-    before = site.must("dump", "/solr")
-    for action, source, target, says in [("Move", "/kafka/brokers/ids", "/solr/new", "ids/1 is ephemeral"),
-                                         ("Copy", "/kafka/brokers/ids", "/solr/live", "exists already"),
-                                         ("Move", "/solr/live", "/solr/no/new", "/solr/no does not exist"),
-                                         ("Move", "/solr/live", "/payroll/new", "No permission")]:
-        page.relocate(action, source, target)
-        page.find("dialog .problem", says)
-        cancel(page)
-    page.click(".heading button", "Import")
-    for content, says in [(b'{"path":"/a"}\n{"path":"/a/b","alc":[]}', 'Line 2: "alc"'), (b'{"path":', "Line 1"),
-                          (b'{"path":"/a"}\n\n{"path":"/b/c"}', "Line 3"), ("{}".encode("utf-16"), "UTF-8")]:
-        page.choose_file(content)
-        page.find("dialog .problem", says)
-    cancel(page)
-    page.relocate("Move", large, "/solr/new")
-    line = page.text("dialog code")
-    site.look("too-large")
-    cancel(page)
-    t.ok(site.must("dump", "/solr") == before, "nothing was written")
-    env = command.environment(site.ensemble[1], PANDO_AUTH="digest:" + site.team, PATH=os.path.dirname(command.TOOL))
-    subprocess.run(line, shell=True, env=env, check=True, stdout=subprocess.DEVNULL)
-    t.eq(site.must("count", "/solr/new"), "1000\n", "the command that it shows")
-
-
-def move_beside_a_writer(t, page, site):
+def test_move_beside_a_writer(t, page, site):
     site.put("/solr/raced", "old")
     page.run("""
         const real = window.fetch;
@@ -300,7 +286,7 @@ def move_beside_a_writer(t, page, site):
     t.eq((site.must("get", "/solr/raced"), site.exists("/solr/lost")), ("new", False), "the write is not lost")
 
 
-def jobs(t, page, site):
+def test_jobs(t, page, site):
     for path, program in ("/kafka/jobs/compact", "true"), ("/kafka/jobs/report", "false"), ("/payroll/pay", "true"):
         site.tool.run("lock", "--once-within", "1m", path, "--", program, PANDO_AUTH="digest:" + SUPER)
     site.put("/kafka/jobs/other.last-run", "null")
@@ -311,7 +297,7 @@ def jobs(t, page, site):
          "the team's jobs, whose locks are free")
 
 
-def revoking(t, page, site):
+def test_revoking(t, page, site):
     def revoke():
         page.click(".line button", "Revoke")
         page.click("dialog button", "Revoke")
@@ -344,7 +330,7 @@ def revoking(t, page, site):
         client.close_session()
 
 
-def every_tab(t, page, site):
+def test_every_tab(t, page, site):
     for view, shown, text in [("history", ".changes", "/kafka/"), ("members", "td", "leader"),
                               ("metrics", ".tile", "Nodes"), ("sessions", "td", "/kafka/brokers/ids/3")]:
         page.click("#tabs a", view.title())
@@ -358,7 +344,61 @@ def every_tab(t, page, site):
     page.find(".changes", "/solr/")
 
 
-def sessions(t, page, site):
+@pytest.mark.when(long=True)
+def test_refused_copies(t, page, site):
+    large = "/solr/it's $(large)"
+    with site.client() as client:
+        client.must("multi", [("create", large)] + [("create", "%s/%d" % (large, i)) for i in range(1000)])
+        client.close_session()
+    before = site.must("dump", "/solr")
+    for action, source, target, says in [("Move", "/kafka/brokers/ids", "/solr/new", "ids/1 is ephemeral"),
+                                         ("Copy", "/kafka/brokers/ids", "/solr/live", "exists already"),
+                                         ("Move", "/solr/live", "/solr/no/new", "/solr/no does not exist"),
+                                         ("Move", "/solr/live", "/payroll/new", "No permission")]:
+        page.relocate(action, source, target)
+        page.find("dialog .problem", says)
+        cancel(page)
+    page.click(".heading button", "Import")
+    for content, says in [(b'{"path":"/a"}\n{"path":"/a/b","alc":[]}', 'Line 2: "alc"'), (b'{"path":', "Line 1"),
+                          (b'{"path":"/a"}\n\n{"path":"/b/c"}', "Line 3"), ("{}".encode("utf-16"), "UTF-8")]:
+        page.choose_file(content)
+        page.find("dialog .problem", says)
+    cancel(page)
+    page.relocate("Move", large, "/solr/new")
+    line = page.text("dialog code")
+    site.look("too-large")
+    cancel(page)
+    t.ok(site.must("dump", "/solr") == before, "nothing was written")
+    env = command.environment(site.ensemble[1], PANDO_AUTH="digest:" + site.team, PATH=os.path.dirname(command.TOOL))
+    subprocess.run(line, shell=True, env=env, check=True, stdout=subprocess.DEVNULL)
+    t.eq(site.must("count", "/solr/new"), "1000\n", "the command that it shows")
+
+
+@pytest.mark.when(long=True)
+def test_large_undo(t, page, site):
+    total, value = 998, b"v" * 20000
+    with site.client() as client:
+        client.must("create", "/kafka/big")
+        for at in range(0, total, 20):
+            client.must("multi", [("create", "/kafka/big/%d" % i, value) for i in range(at, min(at + 20, total))])
+        client.close_session()
+    before = site.state("/kafka/big")
+    delete_subtree(page, "/kafka/big")
+    page.click("#notice button", "Undo")
+    page.find("dialog", "transactions")
+    site.look("undo-large")
+    page.click("dialog button", "Undo")
+    page.selected("/kafka/big")
+    t.ok(site.state("/kafka/big") == before, "all nodes are back")
+    for i in range(site.api.get("/history")["maxUndoBytes"] // 10**6 + 1):
+        site.put("/kafka/big/%d" % i, "v" * 10**6)
+    page.click("button", "Delete")
+    t.eq((page.text("dialog code"), page.texts("dialog button")), ("pando delete -r /kafka/big", ["Close"]),
+         "what the page could not undo, it does not delete")
+    site.must("delete", "-r", "/kafka/big")
+
+
+def test_sessions(t, page, site):
     site.must("access", "grant", "monitor", "m", "/")
     site.must("access", "bind", "monitor", "ip:127.0.0.1")
     with site.client(2) as reader:
@@ -405,34 +445,3 @@ def brokers(site):
         finally:
             stop.set()
             writer.join()
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--screenshots", metavar="DIRECTORY", help="save the views there, in both themes")
-        parser.add_argument("--long", action="store_true", help="also refused copies, and an undo of 20 MB")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    if browser.missing():
-        pandotest.skip("chromium and chromium-driver")
-    settings = {"DigestAuthenticationProvider.superDigest": digest(SUPER)[7:], "maxSessionTimeout": 600000,
-                "initialZxid": 1 << 54}
-    with Page(size=(1200, 860)) as page, Ensemble(t.server_class, settings=settings, start=False) as ensemble:
-        for member in ensemble:
-            member.api = httpapi.Api(pandotest.free_port())
-            member.own = {"httpAddress": "127.0.0.1:%d" % member.api.port}
-            member.start()
-        ensemble.wait_whole()
-        site = PageEnsemble(t, page, ensemble)
-        plant(site)
-        with brokers(site):
-            site.visit(site.team)
-            page.selected("/kafka")
-            for case in (children, highlighting, search, undo_on_the_spot, copy_move_import, move_beside_a_writer,
-                         jobs, revoking, every_tab, *[refused_copies, large_undo] * t.options.long, sessions):
-                page.run("document.querySelectorAll('dialog').forEach(dialog => dialog.close())")
-                t.run(case.__name__, checked, case, page, site)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

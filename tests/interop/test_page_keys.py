@@ -1,22 +1,19 @@
-#!/usr/bin/env python3
 """The web page says of etcd's and Consul's keys what their own clients see."""
 
 import json
-import os
-import sys
 import urllib.parse
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import browser  # noqa: E402
-import consul_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from browser import ENTER  # noqa: E402
-from webpage import Page, checked  # noqa: E402
+import browser
+import consul_cluster
+import httpapi
+import pandotest
+import web
+from browser import ENTER
+from webpage import Page
+
+pytestmark = [pytest.mark.interop, pytest.mark.usefixtures("clean_console")]
 
 
 def etcd(server, verb, key=None, **fields):
@@ -26,7 +23,39 @@ def etcd(server, verb, key=None, **fields):
     return reply.json
 
 
-def an_empty_key(t, page, server):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
+
+
+@pytest.fixture(scope="module")
+def consul():
+    return consul_cluster.Client()
+
+
+@pytest.fixture(scope="module")
+def port():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def page():
+    with Page() as page:
+        yield page
+
+
+@pytest.fixture(scope="module")
+def server(t, consul, port, page):
+    with httpapi.serve(t, {"consulAddress": consul.address, "etcdAddress": port.address}) as server:
+        server.consul = consul
+        server.etcd = port
+        pandotest.wait_until(consul.serves, "Consul's port")
+        page.load(server.api.port)
+        yield server
+
+
+def test_an_empty_key(t, page, server):
     etcd(server, "kv/put", "/new/first")
     page.node("/etcd/new")
     page.click("button", "New child")
@@ -36,7 +65,7 @@ def an_empty_key(t, page, server):
     page.selected("/etcd/new/empty=")
 
 
-def below_what_is_missing(t, page, server):
+def test_below_what_is_missing(t, page, server):
     for parent, name, made in (("/etcd/team", "k", "/etcd/team/k="), ("/etcd/team", "dir/", "/etcd/team/dir"),
                                ("/no/such", "child", "/no/such/child")):
         page.go("tree" + parent)
@@ -48,7 +77,7 @@ def below_what_is_missing(t, page, server):
         t.eq(server.api.get("/nodes" + made).status, 200, made)
 
 
-def leases(t, page, server):
+def test_leases(t, page, server):
     etcd(server, "lease/grant", ID=0x7123456789abcdef, TTL=600)
     etcd(server, "kv/put", "/leased", lease=0x7123456789abcdef)
     session = server.consul.session()
@@ -59,7 +88,7 @@ def leases(t, page, server):
         t.ok(page.text("dl").endswith(fact), page.text("dl"))
 
 
-def short_paths(t, page, server):
+def test_short_paths(t, page, server):
     for key in "/app/colour", "/app/\U0001f332", "/app/gone":
         etcd(server, "kv/put", key)
     etcd(server, "kv/deleterange", "/app/gone")
@@ -78,7 +107,7 @@ def short_paths(t, page, server):
     page.find(".problem", "could be")
 
 
-def rates(t, page, server):
+def test_rates(t, page, server):
     def readings():
         etcd(server, "kv/put", "/busy")
         etcd(server, "kv/range", "/busy")
@@ -86,21 +115,3 @@ def rates(t, page, server):
     page.load(server.api.port, "metrics")  # after which it reads no node itself
     page.find(".legend")
     t.eventually(lambda: not {"0", "–"} & set(readings()), "rates of reads and writes", pause=0.05)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    if browser.missing():
-        pandotest.skip("chromium and chromium-driver")
-    consul, port = consul_cluster.Client(), web.Port()
-    with Page() as page, httpapi.serve(t, {"consulAddress": consul.address, "etcdAddress": port.address}) as server:
-        server.consul, server.etcd = consul, port
-        pandotest.wait_until(consul.serves, "Consul's port")
-        page.load(server.api.port)
-        for case in an_empty_key, below_what_is_missing, leases, short_paths, rates:
-            t.run(case.__name__, checked, case, page, server)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,20 +1,24 @@
-#!/usr/bin/env python3
 """Every dialog of the web page that writes, while a second client creates, changes or deletes the node, a child or the
 parent. The confirmation must then do exactly what the dialog said, or write nothing and say why."""
 
 import itertools
 import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import browser  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from webpage import Page, checked, digest  # noqa: E402
+import browser
+import httpapi
+import pandotest
+import web
+from variants import Variant
+from webpage import Page, digest
+
+OPTIONS = {"long": False}  # every write for every dialog, not only the worst
+pytestmark = [pytest.mark.interop, pytest.mark.usefixtures("clean_console")]
+VARIANTS = [
+    Variant("plain"),
+    Variant("long", pytest.mark.long, long=True),
+]
 
 SUPER = "super:right"
 OPEN = ["world:anyone:cdrwa"]
@@ -340,7 +344,31 @@ def race(t, scene, dialog, write):
         t.eq((said, scene.values()), ("", dialog.effect(values)), write)
 
 
-def races(t, page, server, dialog):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
+
+
+@pytest.fixture(scope="module")
+def page():
+    with Page() as page:
+        yield page
+
+
+@pytest.fixture(scope="module")
+def server(t, page):
+    with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest(SUPER)[7:]}) as server:
+        page.load(server.api.port)
+        page.click("#login")
+        page.fill(user="super", password="right")
+        page.click("dialog .primary")
+        page.gone("dialog")
+        yield server
+
+
+@pytest.mark.parametrize("dialog", [kind() for kind in DIALOGS], ids=lambda dialog: type(dialog).__name__)
+def test_races(t, page, server, dialog):
     for write in WRITES if t.options.long else dialog.worst:
         with server.client(timeout=600000) as client:
             scene = Scene(page, server, client)
@@ -348,7 +376,7 @@ def races(t, page, server, dialog):
             scene.delete("")
 
 
-def going_on(t, page, server):
+def test_going_on(t, page, server):
     """After a refusal, the user goes on with what the page has shown or advised."""
     with server.client(timeout=600000) as client:
         for dialog, write, label in ((NewChild(), "node closed", None), (ChangeAcl(), "node created", None),
@@ -361,7 +389,7 @@ def going_on(t, page, server):
             t.eq(scene.values(), dialog.effect({PARENT: ("", OPEN), **values}), type(dialog).__name__)
 
 
-def a_conflict_that_goes(t, page, server):
+def test_a_conflict_that_goes(t, page, server):
     with server.client(timeout=600000) as client:
         scene, dialog = Scene(page, server, client), UndoTheRest()
         dialog.open(scene)
@@ -371,7 +399,7 @@ def a_conflict_that_goes(t, page, server):
         t.eq((REPLANNED in said.lower(), scene.nodes()), (True, nodes), "a skipped node does not come back unseen")
 
 
-def a_parent_that_cannot_be_read(t, page, server):
+def test_a_parent_that_cannot_be_read(t, page, server):
     for permissions in "cw", "cwa":
         server.api.put(f"/nodes/{permissions}?json", {"acl": ["world:anyone:" + permissions]})
         page.load(server.api.port, "tree/" + permissions)
@@ -379,26 +407,3 @@ def a_parent_that_cannot_be_read(t, page, server):
         page.fill(name="mine")
         page.click("dialog .primary")
         t.eq(page.text("#notice .text"), f"Created /{permissions}/mine.", "without a login")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--long", action="store_true", help="every write for every dialog, not only the worst")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    if browser.missing():
-        pandotest.skip("chromium and chromium-driver")
-    with Page() as page, httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest(SUPER)[7:]}) as server:
-        page.load(server.api.port)
-        page.click("#login")
-        page.fill(user="super", password="right")
-        page.click("dialog .primary")
-        page.gone("dialog")
-        for dialog in DIALOGS:
-            t.run(dialog.__name__, checked, races, page, server, dialog())
-        for case in going_on, a_conflict_that_goes, a_parent_that_cannot_be_read:
-            t.run(case.__name__, checked, case, page, server)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

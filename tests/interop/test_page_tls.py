@@ -1,23 +1,20 @@
-#!/usr/bin/env python3
 """The web page over HTTPS, with accounts and enforced roles as pando setup leaves them: logging in, writing and logging
 out, with a password and with a client certificate."""
 
 import contextlib
-import os
 import shutil
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import browser  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import Tool  # noqa: E402
-from webpage import Page, checked, digest  # noqa: E402
+import browser
+import httpapi
+import pandotest
+import pki
+from command import Tool
+from webpage import Page, digest
+
+pytestmark = [pytest.mark.interop, pytest.mark.usefixtures("clean_console")]
 
 SUPER = "super:right"
 
@@ -66,7 +63,26 @@ def log_out(t, page):
     t.ok("by another" not in page.text("body"), "nothing of the team's is left")
 
 
-def a_password(t, page, ca):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if browser.missing() or not shutil.which("certutil"):
+        pandotest.skip("chromium, chromium-driver and libnss3-tools")
+
+
+@pytest.fixture(scope="module")
+def ca():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        ca = pki.CA(folder)
+        yield ca
+
+
+@pytest.fixture(scope="module")
+def page(ca):
+    with Page(certificates=(ca, ca.client("lab"))) as page:
+        yield page
+
+
+def test_a_password(t, page, ca):
     with secure_server(t, page, ca, "none") as server:
         work_as_the_team(t, page, server)
         with server.client(timeout=600000) as own, server.client(timeout=600000) as other:
@@ -78,7 +94,7 @@ def a_password(t, page, ca):
         log_out(t, page)
 
 
-def a_certificate(t, page, ca):
+def test_a_certificate(t, page, ca):
     with secure_server(t, page, ca, "need") as server:
         page.selected("/lab")
         write(t, page, server, "/lab", "by certificate")
@@ -88,19 +104,3 @@ def a_certificate(t, page, ca):
         work_as_the_team(t, page, server)
         log_out(t, page)
         write(t, page, server, "/lab", "the certificate outlasts the login")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    if browser.missing() or not shutil.which("certutil"):
-        pandotest.skip("chromium, chromium-driver and libnss3-tools")
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-        ca = pki.CA(folder)
-        with Page(certificates=(ca, ca.client("lab"))) as page:
-            for case in a_password, a_certificate:
-                t.run(case.__name__, checked, case, page, ca)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

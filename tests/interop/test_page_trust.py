@@ -1,30 +1,27 @@
-#!/usr/bin/env python3
 """The web page on a shared screen and a bad network: what a login leaves behind, what a confirmation covers, lost
 replies, and whether rows, marks and refusals are true."""
 
 import base64
 import contextlib
 import json
-import os
 import signal
 import socket
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import browser  # noqa: E402
-import cipher  # noqa: E402
-import consul_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from browser import ENTER, ESCAPE  # noqa: E402
-from command import Tool  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from roles import run_as  # noqa: E402
-from webpage import Page, checked, digest  # noqa: E402
+import browser
+import cipher
+import consul_cluster
+import httpapi
+import pandotest
+import web
+from browser import ENTER, ESCAPE
+from command import Tool
+from proxy import Proxy
+from roles import run_as
+from webpage import Page, digest
+
+pytestmark = [pytest.mark.interop, pytest.mark.usefixtures("clean_console")]
 
 SUPER = "super:right"
 SETTINGS = {"DigestAuthenticationProvider.superDigest": digest(SUPER)[7:]}
@@ -82,7 +79,28 @@ def traces(page, *secrets):
     return [secret for secret in secrets if secret in shown]
 
 
-def log_out_leaves_nothing(t, page, server):
+@pytest.fixture(scope="module")
+def page():
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
+    with Page() as page:
+        yield page
+
+
+@pytest.fixture(scope="module")
+def shared_server(t):
+    with httpapi.serve(t, SETTINGS) as server:
+        yield server
+
+
+@pytest.fixture
+def server(page, shared_server):
+    """With the page loaded afresh."""
+    page.load(shared_server.api.port)
+    return shared_server
+
+
+def test_log_out_leaves_nothing(t, page, server):
     for name in "alice", "bob":
         server.api.put("/nodes/homes/%s-diary?json&parents" % name,
                        {"data": name + "-secret", "acl": [digest(name + ":pw") + ":rw"]})
@@ -114,7 +132,7 @@ def log_out_leaves_nothing(t, page, server):
     t.eq(traces(page, "bob-secret"), [], "after one login has replaced another")
 
 
-def delete_covers_what_it_showed(t, page, server):
+def test_delete_covers_what_it_showed(t, page, server):
     put(server, "/app/jobs/old")
     session = server.api.session()
     page.node("/app")
@@ -191,7 +209,7 @@ def confirm_twice(page, relay, action):
     page.gone("dialog")
 
 
-def lost_replies(t, page, server):
+def test_lost_replies(t, page, server):
     put(server, "/queue", "/from/child")
     with LossyRelay(server.api.port) as relay:
         page.load(relay.port)
@@ -218,7 +236,7 @@ def lost_replies(t, page, server):
         page.open("about:blank")
 
 
-def rows_act_on_what_they_say(t, page, server):
+def test_rows_act_on_what_they_say(t, page, server):
     put(server, "/cfg")
     for source, data in ("127.0.0.2", b"1"), ("127.0.0.2", b"2"), ("127.0.0.3", b"3"):
         server.api.as_caller(source=source).put("/nodes/cfg", data)
@@ -245,7 +263,7 @@ def rows_act_on_what_they_say(t, page, server):
     t.eq(server.api.get("/nodes/z").status, 404, "the bar's Undo is that of the restore")
 
 
-def searches_follow_the_address(t, page, server):
+def test_searches_follow_the_address(t, page, server):
     put(server, "/s1/needle1", "/s2/needle2")
     for path in "/s1", "/s2":
         page.node(path)
@@ -270,7 +288,7 @@ def searches_follow_the_address(t, page, server):
     t.eq(page.run("return document.querySelector('[type=search]').value"), "need", "the search is back")
 
 
-def forms_keep_their_input(t, page, server):
+def test_forms_keep_their_input(t, page, server):
     page.node("/")
     page.click("button", "Import")
     page.type("[name=to]", "/typed")
@@ -292,7 +310,7 @@ def forms_keep_their_input(t, page, server):
     page.find(".filters .badge", "needs both")
 
 
-def a_silent_server_is_not_live(t, page, server):
+def test_a_silent_server_is_not_live(t, page, server):
     page.node("/")
     page.find(".live .dot")
     server.signal(signal.SIGSTOP)
@@ -311,30 +329,7 @@ def restore_last_change(page, path):
     page.click("button", "Restore")
 
 
-def a_restore_reopens_when_asked(t, page, server):
-    put(server, "/tightened")
-    server.api.put("/nodes/tightened?acl", {"acl": ["world:anyone:ra"]})
-    restore_last_change(page, "/tightened")
-    page.find("dialog", "There is nothing to write")
-    page.click("dialog button", "Include those")
-    page.click("dialog footer button", "Restore")
-    page.find("#notice", "Restored")
-    t.eq(server.api.get("/nodes/tightened?acl")["acl"], ["world:anyone:cdrwa"], "the ACL")
-
-
-def a_registry_hides_no_lock(t, page, server):
-    """Its nodes have names like the leases of kazoo's Semaphore."""
-    with server.client() as client:
-        for directory in *(f"/apps/{number}" for number in range(60)), "/locks/db":
-            put(server, directory)
-            name, flags = ("x-lock-", 3) if directory == "/locks/db" else ("4" * 16 + "a" * 16, 1)
-            client.must("create", f"{directory}/{name}", flags=flags)
-        page.go("locks")
-        page.find(".card", "/locks/db")
-        t.ok("Filter to see" not in page.text("main"), "no others are counted")
-
-
-def refusals_are_true(t, page, server):
+def test_refusals_are_true(t, page, server):
     put(server, "/ids/dXNlcg==", "/gone/a")
     page.relocate("Copy", "/ids", "/ids2")
     page.selected("/ids2")
@@ -352,6 +347,33 @@ def refusals_are_true(t, page, server):
     t.eq(page.texts("dialog button"), ["Close"], "too large, before the confirmation")
     run_as(t, server.hosts, line.removeprefix("pando "), auth=None)
     t.eq(children(server, "/heavy"), ["a", "b", "c"], "the command that it shows")
+    close_dialog(page)
+
+
+def test_an_export_beside_a_writer(t, page, server):
+    """An item moves from where the export has yet to look to where it has looked."""
+    put(server, "/work/done", "/work/new/item")
+    server.api.txn(*[{"op": "create", "path": "/work/done/%d" % i} for i in range(500)])
+    move = {"op": "delete", "path": "/work/new/item"}, {"op": "create", "path": "/work/done/00"}
+    with Meddler(server.api.port, b"limit=500&after=", lambda: server.api.txn(*move)) as relay:
+        page.load(relay.port)
+        export(page, "/work")
+        page.find("dialog .problem", "somebody has meanwhile written")
+        t.eq(children(server, "/work/new"), [], "it has moved")
+        page.open("about:blank")
+
+
+def test_secrets_stay_encrypted(t, page, server):
+    keys = {"prod": bytes(range(32))}
+    value = cipher.encrypt(keys, "prod", b"hunter2", "/vault/db")
+    put(server, "/vault/db", data=value.encode())
+    page.node("/vault/db")
+    page.find("pre.data .badge", "key prod")
+    page.relocate("Copy", "/vault", "/vault2")
+    page.find("#notice", "pando key rebind /vault2 --from /vault")
+    t.eq(server.api.get("/nodes/vault2/db")["data"], value, "the copy has the encrypted text")
+    page.relocate("Move", "/vault", "/vault3")
+    t.eq((page.text("dialog code"), children(server, "/vault")), ("pando mv --force /vault /vault3", ["db"]), "a move")
     close_dialog(page)
 
 
@@ -378,34 +400,30 @@ def export(page, path):
     page.click("dialog button", "Export")
 
 
-def an_export_beside_a_writer(t, page, server):
-    """An item moves from where the export has yet to look to where it has looked."""
-    put(server, "/work/done", "/work/new/item")
-    server.api.txn(*[{"op": "create", "path": "/work/done/%d" % i} for i in range(500)])
-    move = {"op": "delete", "path": "/work/new/item"}, {"op": "create", "path": "/work/done/00"}
-    with Meddler(server.api.port, b"limit=500&after=", lambda: server.api.txn(*move)) as relay:
-        page.load(relay.port)
-        export(page, "/work")
-        page.find("dialog .problem", "somebody has meanwhile written")
-        t.eq(children(server, "/work/new"), [], "it has moved")
-        page.open("about:blank")
+def test_a_restore_reopens_when_asked(t, page, server):
+    put(server, "/tightened")
+    server.api.put("/nodes/tightened?acl", {"acl": ["world:anyone:ra"]})
+    restore_last_change(page, "/tightened")
+    page.find("dialog", "There is nothing to write")
+    page.click("dialog button", "Include those")
+    page.click("dialog footer button", "Restore")
+    page.find("#notice", "Restored")
+    t.eq(server.api.get("/nodes/tightened?acl")["acl"], ["world:anyone:cdrwa"], "the ACL")
 
 
-def secrets_stay_encrypted(t, page, server):
-    keys = {"prod": bytes(range(32))}
-    value = cipher.encrypt(keys, "prod", b"hunter2", "/vault/db")
-    put(server, "/vault/db", data=value.encode())
-    page.node("/vault/db")
-    page.find("pre.data .badge", "key prod")
-    page.relocate("Copy", "/vault", "/vault2")
-    page.find("#notice", "pando key rebind /vault2 --from /vault")
-    t.eq(server.api.get("/nodes/vault2/db")["data"], value, "the copy has the encrypted text")
-    page.relocate("Move", "/vault", "/vault3")
-    t.eq((page.text("dialog code"), children(server, "/vault")), ("pando mv --force /vault /vault3", ["db"]), "a move")
-    close_dialog(page)
+def test_a_registry_hides_no_lock(t, page, server):
+    """Its nodes have names like the leases of kazoo's Semaphore."""
+    with server.client() as client:
+        for directory in *(f"/apps/{number}" for number in range(60)), "/locks/db":
+            put(server, directory)
+            name, flags = ("x-lock-", 3) if directory == "/locks/db" else ("4" * 16 + "a" * 16, 1)
+            client.must("create", f"{directory}/{name}", flags=flags)
+        page.go("locks")
+        page.find(".card", "/locks/db")
+        t.ok("Filter to see" not in page.text("main"), "no others are counted")
 
 
-def keys_of_etcd_and_consul(t, page):
+def test_keys_of_etcd_and_consul(t, page):
     consul, etcd = consul_cluster.Client(), web.Port()
     with httpapi.serve(t, {"consulAddress": consul.address, "etcdAddress": etcd.address}) as server:
         pandotest.wait_until(consul.serves, "Consul's port")
@@ -452,7 +470,7 @@ def keys_of_etcd_and_consul(t, page):
         page.open("about:blank")
 
 
-def a_wrong_password(t, page):
+def test_a_wrong_password(t, page):
     with httpapi.serve(t, SETTINGS) as server:
         for line in "team add shop", "access close --force":
             run_as(t, server.hosts, line, auth="digest:" + SUPER)
@@ -465,7 +483,7 @@ def a_wrong_password(t, page):
         page.open("about:blank")
 
 
-def roles_of_a_password(t, page):
+def test_roles_of_a_password(t, page):
     policy = "mode enforce\ngrant shop rwcda /shop\nbind shop %s\nlimit shop sessions 5\n" % digest("ann:pw")
     with httpapi.serve(t, SETTINGS) as server:
         put(server, "/shop/ids/dXNlcg==")
@@ -481,26 +499,3 @@ def roles_of_a_password(t, page):
         page.find("#login", "Log in")
         t.eq(traces(page, "Roles with limits"), [], "after logging out")
         page.open("about:blank")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    if browser.missing():
-        pandotest.skip("chromium and chromium-driver")
-    with Page() as page:
-        with httpapi.serve(t, SETTINGS) as server:
-            def afresh(case):
-                page.load(server.api.port)
-                checked(t, case, page, server)
-            for case in (log_out_leaves_nothing, delete_covers_what_it_showed, lost_replies, rows_act_on_what_they_say,
-                         searches_follow_the_address, forms_keep_their_input, a_silent_server_is_not_live,
-                         refusals_are_true, an_export_beside_a_writer, secrets_stay_encrypted,
-                         a_restore_reopens_when_asked, a_registry_hides_no_lock):
-                t.run(case.__name__, lambda _, case=case: afresh(case))
-        for case in keys_of_etcd_and_consul, a_wrong_password, roles_of_a_password:
-            t.run(case.__name__, checked, case, page)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,33 +1,27 @@
-#!/usr/bin/env python3
 """Whom a member serves on a bad disk, after a restart and without a quorum: all ports and probes, with real clients."""
 
 import contextlib
 import json
 import logging
 import os
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
+from kazoo.client import KazooClient
 
-import command  # noqa: E402
-import consul_cluster  # noqa: E402
-import disks  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from consul_cluster import b64, index_of  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from etcd_cluster import etcdctl, try_etcdctl  # noqa: E402
-from grpc_wire import Connection, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import command
+import consul_cluster
+import disks
+import etcd_cluster
+import web
+from consul_cluster import b64, index_of
+from ensemble import Ensemble
+from etcd_cluster import etcdctl, try_etcdctl
+from grpc_wire import Connection, framed
+from pandotest import wait_until
 
-try:
-    from kazoo.client import KazooClient
-except ImportError:
-    pandotest.skip("this test needs the package python3-kazoo")
+pytestmark = [pytest.mark.interop, pytest.mark.needs("etcd")]
 
 MIB = 1 << 20
 RANGE, PUT, KEEP_ALIVE = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.Lease/LeaseKeepAlive"
@@ -140,24 +134,20 @@ def clients_move_on(t, e, freeze, thaw):
     t.eq(etcdctl(frozen, "get", "k", "--consistency=s"), "k\nnew\n", "once it has caught up")
 
 
-def hung_follower(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcdctl="etcd-client")
+    logging.disable()  # kazoo logs each connection that breaks
+
+
+@pytest.mark.when(etcd=False)
+def test_hung_follower(t):
     with three(t, SMALL_LOG) as e:
         clients_move_on(t, e, lambda: e.faults.set("sync %s hang" % e[1].folder), lambda: e.faults.set(""))
 
 
-def full_follower(t):
-    with disks.small_disk(80) as disk, three(t, SMALL_LOG, {1: disk}) as e:
-        def fill():
-            """It recycles its log for as long as the state file takes what is written."""
-            disks.take_room(disk, 0)
-            with e[2].client() as client:
-                for number in range(8):
-                    client.must("create", "/%d" % number, b"x" * (MIB // 2))
-                    disks.take_room(disk, 0)
-        clients_move_on(t, e, fill, lambda: os.unlink(os.path.join(disk, "ballast")))
-
-
-def all_disks_hang(t):
+@pytest.mark.when(etcd=False)
+def test_all_disks_hang(t):
     with three(t) as e, contextlib.ExitStack() as stack:
         clients = [stack.enter_context(member.client(timeout=60000)) for member in e]
         writer = stack.enter_context(e[2].client(timeout=60000))
@@ -171,13 +161,8 @@ def all_disks_hang(t):
         t.eq(writer.recv().err, 0, "the write")
 
 
-def stall_flushes(e, path, writer):
-    """The state files at that path hang, and one write leaves more than FEW_ROWS waiting for them."""
-    e.faults.set("sync %s/state.db hang" % path)
-    writer.must("multi", [("set", "/", b"x")] * 2 * FEW_ROWS["maxPendingRows"])
-
-
-def hung_state_file(t):
+@pytest.mark.when(etcd=False)
+def test_hung_state_file(t):
     """It is the leader's, which has to hand over first and then leaves as any follower does."""
     with three(t, FEW_ROWS) as e:
         hung = e.wait_leader()
@@ -196,13 +181,37 @@ def hung_state_file(t):
         wait_passing(hung, PROBES)
 
 
-def all_state_files_hang(t):
+def stall_flushes(e, path, writer):
+    """The state files at that path hang, and one write leaves more than FEW_ROWS waiting for them."""
+    e.faults.set("sync %s/state.db hang" % path)
+    writer.must("multi", [("set", "/", b"x")] * 2 * FEW_ROWS["maxPendingRows"])
+
+
+@pytest.mark.when(etcd=False)
+def test_all_state_files_hang(t):
     with three(t, FEW_ROWS) as e, e[1].client(timeout=60000) as writer:
         stall_flushes(e, "", writer)
         wait_until(lambda: all("write stall" in member.stderr() for member in e), "the stalls")
         time.sleep(6)  # longer than a member may be stuck alone
         t.eq([member.number for member in e if "has fallen behind" in member.stderr()], [], "members that left")
         e.faults.set("")
+
+
+@pytest.mark.when(etcd=False)
+def test_catching_up(t):
+    with three(t, {"logSegmentBytes": "16m", "logRetainBytes": "256m"}) as e:
+        for value in b"restarted", b"refilled":
+            e[1].kill9()
+            if value == b"refilled":
+                e[1].wipe()
+            else:
+                write(e[2], 16)
+            etcdctl(e[2], "put", "k", value.decode())
+            e[2].consul.put("k", value)
+            e.faults.set("sync %s +150" % e[1].folder)
+            t.eq(first_stale_answers(e[1].start()), ([b64(value)], value, value), "the first answers")
+            e.faults.set("")
+        t.eq(e[1].consul.read("k", stale="", raw="", index=10**9, wait="1ms").body, value, "another cluster's index")
 
 
 def first_stale_answers(member):
@@ -217,20 +226,9 @@ def first_stale_answers(member):
     return [pair["value"] for pair in etcd.json.get("kvs", [])], consul.body, http.body
 
 
-def catching_up(t):
-    with three(t, {"logSegmentBytes": "16m", "logRetainBytes": "256m"}) as e:
-        for value in b"restarted", b"refilled":
-            e[1].kill9()
-            if value == b"refilled":
-                e[1].wipe()
-            else:
-                write(e[2], 16)
-            etcdctl(e[2], "put", "k", value.decode())
-            e[2].consul.put("k", value)
-            e.faults.set("sync %s +150" % e[1].folder)
-            t.eq(first_stale_answers(e[1].start()), ([b64(value)], value, value), "the first answers")
-            e.faults.set("")
-        t.eq(e[1].consul.read("k", stale="", raw="", index=10**9, wait="1ms").body, value, "another cluster's index")
+def test_without_quorum(t):
+    with etcd_cluster.start(t) as cluster:
+        no_quorum(t, cluster)
 
 
 def no_quorum(t, cluster):
@@ -254,12 +252,8 @@ def no_quorum(t, cluster):
         t.eq(read.result()[:2], (0, "k\nv\n"), "its read")
 
 
-def without_quorum(t):
-    with etcd_cluster.start(t) as cluster:
-        no_quorum(t, cluster)
-
-
-def read_only_mode(t):
+@pytest.mark.when(etcd=False)
+def test_read_only_mode(t):
     with three(t, {"readonlymode.enabled": "true", **SMALL_LOG}) as e:
         etcdctl(e[2], "put", "k", "v")
         e[2].consul.put("k", b"v")
@@ -277,14 +271,8 @@ def read_only_mode(t):
         t.eq(post(e[2], "kv/range", key=b64(b"k"), serializable=True, revision=10**6).json["code"], 11, "a revision")
 
 
-def expect_fault(t, server, port, text):
-    probe = server.gateway.get("/health") if port == "etcd" else server.consul.get("/v1/status/leader")
-    t.ok(text in probe.body.decode(), "the probe says why: %r" % probe.body)
-    wait_until(lambda: "the %s port is unusable: %s" % (port, text) in server.stderr(), "the log")
-    command.expect(t, command.pando(server, "doctor"), 11, "%s port unusable: %s" % (port, text))
-
-
-def keyspace_faults(t):
+@pytest.mark.when(etcd=False)
+def test_keyspace_faults(t):
     with t.server(start=False) as server, open_ports(server, server.settings).start().client() as client:
         for port in "etcd", "Consul":
             client.must("create", "/" + port.lower(), b"mine")
@@ -294,22 +282,21 @@ def keyspace_faults(t):
             wait_passing(server, PROBES)
 
 
-def add_options(parser):
-    etcd_cluster.add_option(parser)
-    parser.add_argument("--module", type=os.path.abspath, help="path of faulty_disk.so")
-    parser.add_argument("--full", action="store_true", help="the case that mounts a small filesystem")
+def expect_fault(t, server, port, text):
+    probe = server.gateway.get("/health") if port == "etcd" else server.consul.get("/v1/status/leader")
+    t.ok(text in probe.body.decode(), "the probe says why: %r" % probe.body)
+    wait_until(lambda: "the %s port is unusable: %s" % (port, text) in server.stderr(), "the log")
+    command.expect(t, command.pando(server, "doctor"), 11, "%s port unusable: %s" % (port, text))
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
-    etcd_cluster.need(etcdctl="etcd-client")
-    logging.disable()  # kazoo logs each connection that breaks
-    ordinary = [hung_follower, all_disks_hang, hung_state_file, all_state_files_hang, catching_up, without_quorum,
-                read_only_mode, keyspace_faults]
-    for test in [without_quorum] if t.options.etcd else [full_follower] if t.options.full else ordinary:
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(etcd=False)
+def test_full_follower(t):
+    with disks.small_disk(80) as disk, three(t, SMALL_LOG, {1: disk}) as e:
+        def fill():
+            """It recycles its log for as long as the state file takes what is written."""
+            disks.take_room(disk, 0)
+            with e[2].client() as client:
+                for number in range(8):
+                    client.must("create", "/%d" % number, b"x" * (MIB // 2))
+                    disks.take_room(disk, 0)
+        clients_move_on(t, e, fill, lambda: os.unlink(os.path.join(disk, "ballast")))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Real programs that leave processes behind, under every command that runs a job, and with every ending.
 
 A cell starts one program from a script, ends the job, and sees what becomes of the process that the program has left:
@@ -7,7 +6,7 @@ A cell starts one program from a script, ends the job, and sees what becomes of 
     stopped    it has ended by then, and before the next holder runs
     awaited    the lock is held until it ends by itself
 
-Without --all, each program meets a few commands and endings, and flock is the only control. --all runs the whole table,
+Usually each program meets a few commands and endings, and flock is the only control. The variant all runs them all,
 adds the programs that need a server, and `consul lock` on a real Consul as a second control.
 """
 
@@ -19,17 +18,23 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from command import PATIENCE, TOOL, environment, pando  # noqa: E402
-from jobs import SESSION, SETTINGS, alive, children, default_signals, lose, parent, state, until  # noqa: E402
+import consul_cluster
+import pandotest
+import pidfds
+from command import PATIENCE, TOOL, environment, pando
+from jobs import SESSION, SETTINGS, alive, children, default_signals, lose, parent, state, until
+from variants import Variant
+
+OPTIONS = {"all": False}
+VARIANTS = [
+    Variant("plain", pytest.mark.interop),
+    Variant("all", pytest.mark.apps, all=True),
+]
 
 # Each writes the number of the process that it leaves to the file pid. ./work does so itself, and runs until it can
 # read the file finish.
@@ -112,7 +117,7 @@ class Cell(contextlib.ExitStack):
         self.callback(self.process.wait)
         self.callback(self.kill, -self.process.pid)
         self.shell, self.left = self.number("ready"), self.number("pid")
-        self.callback(self.kill_left, os.pidfd_open(self.left))
+        self.callback(self.kill_left, pidfds.of(self.left))
         self.watchdog = parent(self.shell)
 
     def fifo(self, name):
@@ -156,7 +161,7 @@ class Cell(contextlib.ExitStack):
         """Gently if it is a server, which then ends its own children."""
         self.finish.write(b"\n")
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(pidfd, signal.SIGTERM)
+            pidfds.send_signal(pidfd, signal.SIGTERM)
         os.close(pidfd)
         until("the end of what was left", lambda: not alive(self.left))
 
@@ -235,11 +240,10 @@ class World(contextlib.ExitStack):
         super().__init__()
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-")))
         self.server = self.enter_context(runner.server(SETTINGS))
-        self.programs = {**DAEMONS, **WORK, **(ROOT_WORK if os.geteuid() == 0 else {})}
+        self.programs = programs_of(is_whole)
         self.environment = environment(self.server, PATH=os.environ["PATH"] + ":/usr/sbin:/sbin", SHELL="/bin/sh")
         self.controls = ["flock"]
         if is_whole:
-            self.programs.update(MORE_DAEMONS)
             self.controls.append("consul")
             self.consul, = self.enter_context(consul_cluster.ConsulCluster(1))
             self.environment.update(CHECKPOINT_DISABLE="1", CONSUL_HTTP_ADDR=self.consul.consul.address,
@@ -281,19 +285,23 @@ def check_program(t, world, program, cells):
             print(f"# {program}, {command}, {ending}: {fates[command, ending]}, but {theirs}: {why}")
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda p: p.add_argument("--all", action="store_true"))
-    needed = ["gpg-agent", "ssh-agent", "tmux", "make", "rsync", "sudo"] + ["nginx", "sshd", "sccache"] * options.all
+def programs_of(is_whole):
+    return {**DAEMONS, **WORK, **ROOT_WORK, **(MORE_DAEMONS if is_whole else {})}
+
+
+@pytest.fixture(scope="module")
+def world(t):
+    needed = ["gpg-agent", "ssh-agent", "tmux", "make", "rsync", "sudo"] + ["nginx", "sshd", "sccache"] * t.options.all
     for name in needed:
         if not shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin"):
             pandotest.skip(name + " is not installed")
     default_signals()
-    runner = pandotest.Runner(options, server_class)
-    with World(runner, options.all) as world:
-        for number, program in enumerate(world.programs):
-            runner.run(program, check_program, world, program, cells_of(number, options.all))
-    runner.finish()
+    with World(t, t.options.all) as world:
+        yield world
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize_by("program", lambda options: {name: name for name in programs_of(options.all)})
+def test_program(t, world, program):
+    if program in ROOT_WORK and os.geteuid() != 0:
+        pandotest.lacks_privilege("it needs root")
+    check_program(t, world, program, cells_of(list(world.programs).index(program), t.options.all))

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""test_mixed.py MEMBER: programs in C, Java (Curator.java) and Python (kazoo) at the same lock, election, barrier,
+"""Programs in C, Java (Curator.java) and Python (kazoo) at the same lock, election, barrier,
 counters and queue, and an HTTP caller at the lock and the election. Whoever has a lock writes two nodes, one after the
 other: nobody else's may stand between them."""
 
@@ -8,17 +7,21 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "lib/python")]
+import pytest
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL, expect, pando  # noqa: E402
-from programs import Member  # noqa: E402
+import built
+import jvm
+import pandotest
+from command import TOOL, expect, pando
+from programs import Member
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+pytestmark = [pytest.mark.interop, pytest.mark.jars, pytest.mark.gate(stage="apps")]
+PROGRAM = built.target("tests/recipes/recipes_member")
+RECIPES = built.library("recipes", "pando-recipes")
 
 PATIENCE = 400
 ROUNDS = 8
@@ -124,7 +127,18 @@ def finish(t, java):
     t.eq(java.wait(PATIENCE), 0, "Curator")
 
 
-def lock(t, _program):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if shutil.which("javac") is None or jvm.missing("curator"):
+        pandotest.skip("a JDK 25 in the PATH, and the package libcurator-recipes-java")
+
+
+@pytest.fixture
+def program():
+    return PROGRAM
+
+
+def test_lock(t):
     with serve_http(t) as server:
         prepare(server)
         java = curator(server, "lock")
@@ -138,7 +152,7 @@ def lock(t, _program):
         pairs(t, server, "/log/lock", ["pando", "curator", "kazoo", "http"])
 
 
-def leader(t, _program):
+def test_leader(t):
     with serve_http(t) as server:
         prepare(server)
         java = curator(server, "latch")
@@ -166,7 +180,7 @@ def join(server, other_failed):
         raise AssertionError("pando barrier join: %d" % ours.returncode)
 
 
-def barrier(t, _program):
+def test_barrier(t):
     with t.server() as server:
         prepare(server)
         java = curator(server, "barrier")
@@ -177,7 +191,7 @@ def barrier(t, _program):
         side_by_side(t, ours, lambda: finish(t, java))
 
 
-def barrier_with_kazoo(t, _program):
+def test_barrier_with_kazoo(t):
     with t.server() as server:
         prepare(server)
         client, failed = kazoo_client(server), threading.Event()
@@ -201,7 +215,7 @@ def barrier_with_kazoo(t, _program):
         client.stop()
 
 
-def counters(t, program):
+def test_counters(t, program):
     """In turns: one that counts as fast as it can leaves the others, who have to try again, no chance."""
     with t.server() as server:
         prepare(server)
@@ -226,7 +240,7 @@ def counters(t, program):
             t.among(value - member.rounds() - ROUNDS, (0, 1), whose)
 
 
-def queue(t, program):
+def test_queue(t, program):
     with t.server() as server:
         prepare(server)
         client = kazoo_client(server)
@@ -250,11 +264,11 @@ def queue(t, program):
         t.eq(sorted(taken), sorted(items), "each item once, by one of them")
 
 
-def write_lock_to_read(t, _program):
+def test_write_lock_to_read(t):
     """A write lock of ours becomes a read lock: kazoo's readers come in, its writers do not."""
-    if pandotest.sanitized(os.environ["PANDO_RECIPES"]):
+    if pandotest.sanitized(RECIPES):
         t.skip("not in this build: Python cannot load a library with a sanitizer")
-    recipes = ctypes.CDLL(os.environ["PANDO_RECIPES"])
+    recipes = ctypes.CDLL(RECIPES)
     recipes.pando_write_lock_new.restype = ctypes.c_void_p
     recipes.pando_grant_held.restype = ctypes.c_bool
     with t.server() as server:
@@ -281,22 +295,3 @@ def write_lock_to_read(t, _program):
         recipes.pando_grant_free(both)
         client.stop()
         recipes.pando_close(ours)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
-    if shutil.which("javac") is None or jvm.missing("curator"):
-        pandotest.skip("a JDK 25 in the PATH, and the package libcurator-recipes-java")
-    try:
-        import httpapi  # noqa: F401 pylint: disable=import-outside-toplevel,unused-import
-        import kazoo  # noqa: F401 pylint: disable=import-outside-toplevel,unused-import
-    except ImportError:
-        pandotest.skip("python3-kazoo, python3-jsonschema and python3-yaml")
-    runner = pandotest.Runner(options, server_class)
-    for test in lock, leader, write_lock_to_read, barrier, barrier_with_kazoo, counters, queue:
-        runner.run(test.__name__, test, options.program)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The recipes where ZooKeeper falls short: at the end of its sequence counter, also after an import into pandod, and
 without conditional transactions."""
 
@@ -6,19 +5,23 @@ import contextlib
 import json
 import os
 import subprocess
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import zkfiles  # noqa: E402
-import zkwire  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import command
+import httpapi
+import pandotest
+import zkfiles
+import zkwire
+from command import PATIENCE, expect, pando
+from proxy import Proxy
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain"),
+    Variant("zookeeper", pytest.mark.slow, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
 
 LAST = 2147483647
 FAILED, REFUSED = 1, 10
@@ -48,7 +51,20 @@ def write_snapshot(directory):
     return zkfiles.write(directory, history.snapshot(), history.log())
 
 
-def nobody_gets_in(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(start=False) as seed:
+        if t.real:
+            write_snapshot(seed.data)
+        else:
+            source = write_snapshot(os.path.join(seed.folder, "zookeeper"))
+            subprocess.run([seed.path, "--data", seed.data, "--import-zookeeper", source], stdout=subprocess.DEVNULL,
+                           check=True)
+        with seed.start() if t.real else httpapi.serve(t, folder=seed.folder) as server:
+            yield server
+
+
+def test_nobody_gets_in(t, server):
     with server.client() as client:
         for holder, words in CONTENDERS.items():
             directory, name = os.path.split(holder)
@@ -62,42 +78,17 @@ def nobody_gets_in(t, server):
             expect(t, pando(server, *words, "-w", "0", "--", "true"), 0)
 
 
-def holders_are_ordered_by_creation(t, server):
+def test_holders_are_ordered_by_creation(t, server):
     lines = [json.loads(line) for line in expect(t, pando(server, "-o", "json", "holders", "/ties"), 0).splitlines()]
     t.eq([(one["node"], one["held"]) for one in lines], [(node, node == TIES[0]) for node in TIES], "the queue")
 
 
-def repeated_names_are_explained(t, server):
+def test_repeated_names_are_explained(t, server):
     expect(t, pando(server, "queue", "put", "/queue", "item"), FAILED, REMEDY)
     expect(t, pando(server, "config", "set", "application", "key=value"), FAILED, REMEDY)
 
 
-def over_http(t, server):
-    api = server.api
-    t.eq(api.put("/locks/http", None, api.session()).code, "busy", "a contender waits")
-    shown = api.get("/locks/ties?limit=1")
-    t.eq([[one["node"] for one in shown[part]] for part in ("holders", "waiters")], [TIES[:1], TIES[1:2]], "the queue")
-
-
-class SlowWrite(Proxy):
-    """Holds back the first write to a barrier's `ready`, and all that follows it."""
-
-    def __init__(self, address):
-        self.holds, self.released = threading.Event(), threading.Event()
-        super().__init__(address)
-
-    def _to_server(self, client, server):
-        writes = [zkwire.i32(zkwire.OPS[name]) for name in ("set", "delete", "multi")]
-        with contextlib.suppress(OSError), client.makefile("rb") as stream:
-            while head := stream.read(4):
-                frame = stream.read(int.from_bytes(head, "big"))
-                if frame[4:8] in writes and b"/ready" in frame:
-                    self.holds.set()
-                    self.released.wait(PATIENCE)
-                server.sendall(head + frame)
-
-
-def slow_removal_spares_the_next_round(t, server):
+def test_slow_removal_spares_the_next_round(t, server):
     def join(hosts):
         process = subprocess.Popen([command.TOOL, "-s", hosts, "barrier", "join", "/round", "2", "--", "sh", "-c",
                                     "echo in; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
@@ -118,24 +109,27 @@ def slow_removal_spares_the_next_round(t, server):
         t.eq(client.must("get", "/round/ready"), ready, "the round's node")
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    tests = [nobody_gets_in, holders_are_ordered_by_creation, repeated_names_are_explained,
-             slow_removal_spares_the_next_round]
-    with runner.server(start=False) as seed:
-        if runner.real:
-            write_snapshot(seed.data)
-        else:
-            source = write_snapshot(os.path.join(seed.folder, "zookeeper"))
-            subprocess.run([seed.path, "--data", seed.data, "--import-zookeeper", source], stdout=subprocess.DEVNULL,
-                           check=True)
-            tests.append(over_http)
-        with seed.start() if runner.real else httpapi.serve(runner, folder=seed.folder) as server:
-            for test in tests:
-                runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
+class SlowWrite(Proxy):
+    """Holds back the first write to a barrier's `ready`, and all that follows it."""
+
+    def __init__(self, address):
+        self.holds, self.released = threading.Event(), threading.Event()
+        super().__init__(address)
+
+    def _to_server(self, client, server):
+        writes = [zkwire.i32(zkwire.OPS[name]) for name in ("set", "delete", "multi")]
+        with contextlib.suppress(OSError), client.makefile("rb") as stream:
+            while head := stream.read(4):
+                frame = stream.read(int.from_bytes(head, "big"))
+                if frame[4:8] in writes and b"/ready" in frame:
+                    self.holds.set()
+                    self.released.wait(PATIENCE)
+                server.sendall(head + frame)
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(zookeeper=False)
+def test_over_http(t, server):
+    api = server.api
+    t.eq(api.put("/locks/http", None, api.session()).code, "busy", "a contender waits")
+    shown = api.get("/locks/ties?limit=1")
+    t.eq([[one["node"] for one in shown[part]] for part in ("holders", "waiters")], [TIES[:1], TIES[1:2]], "the queue")

@@ -1,20 +1,26 @@
-#!/usr/bin/env python3
 """ZooKeeper's Java client parses /zookeeper/config, and zkCli.sh sends it back with reconfig -file."""
 
 import os
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
+import jvm
+import pandotest
+
+pytestmark = [pytest.mark.interop, pytest.mark.jars]
 
 
-def round_trip(t):
-    """zkCli parses the file with the class that Curator uses for the znode, and rejects equal ports."""
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if jvm.missing():
+        pandotest.skip("zkCli.sh is missing (package zookeeper)")
+
+
+def test_round_trip(t):
+    """reconfig -file with a line that had no election port.
+
+    zkCli parses the file with the class that Curator uses for the znode, and rejects equal ports."""
     settings = {"server.1": "127.0.0.1:%d" % pandotest.free_port(), "standaloneEnabled": "false",
                 "reconfigEnabled": "true", "skipACL": "yes"}
     with t.server(settings) as server, server.client() as client:
@@ -29,16 +35,3 @@ def round_trip(t):
         after = client.must("get", "/zookeeper/config")[0].decode()
         t.eq(after.splitlines()[:-1], [text.splitlines()[0], added.partition(";")[0]],
              "the members, without client addresses since one has none")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if jvm.missing():
-        pandotest.skip("zkCli.sh is missing (package zookeeper)")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("reconfig -file with a line that had no election port", round_trip)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

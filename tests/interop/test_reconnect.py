@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Whether clients miss an event when their connections break, again and again, while the tree changes.
 
 ZooKeeper's own Java client behind a proxy that cuts it off, a bare socket that counts exactly, and kazoo's recipes.
@@ -9,24 +8,29 @@ import logging
 import os
 import shutil
 import subprocess
-import sys
 import threading
 
+import pytest
+from kazoo.client import KazooClient
+
+import jvm
+import pandotest
+from pandotest import wait_until
+from proxy import Proxy
+from variants import Variant
+from zkwire import CHANGED, CHILD, CREATED, DELETED
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from zkwire import CHANGED, CHILD, CREATED, DELETED  # noqa: E402
-
-try:
-    from kazoo.client import KazooClient
-except ImportError as missing:
-    pandotest.skip("kazoo is missing (package python3-kazoo): %s" % missing)
+OPTIONS = {
+    "reconnects": 8,  # of each client
+    "changes": 960,  # to make meanwhile, half of them while it is away
+}
+pytestmark = pytest.mark.interop
+VARIANTS = [
+    Variant("plain", pytest.mark.jars),
+    Variant("long", pytest.mark.long, reconnects=1000, changes=100000),
+]
 
 PATIENCE = 300
 # No session ends because the machine stood still.
@@ -100,17 +104,62 @@ class Judge:
             raise AssertionError("the Java client has ended")
 
 
-def java(t, rounds, nodes):
-    with t.server(SETTINGS) as server, Proxy(server.address) as proxy, \
-            server.client(timeout=LONG) as writer:
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if shutil.which("javac") is None:
+        pandotest.skip("a Java compiler is missing; put a JDK 25 in the PATH")
+    if jvm.missing():
+        pandotest.skip("ZooKeeper's Java client is missing (package libzookeeper-java)")
+    logging.getLogger("kazoo").addHandler(logging.NullHandler())
+
+
+@pytest.fixture(scope="module")
+def nodes(t):
+    return max(t.options.changes // t.options.reconnects // 3, 2)
+
+
+@pytest.fixture
+def rounds(t):
+    return t.options.reconnects
+
+
+def test_raw(t, rounds, nodes):
+    """A bare socket.
+
+    Persistent, recursive and one-shot watches, with the last zxid seen: nothing lost, nothing twice."""
+    with t.server(SETTINGS) as server, server.client(timeout=LONG) as writer:
         writer.must("create", "/w")
-        command = jvm.command(os.path.join(HERE, "Reconnect.java"), proxy.hosts, "/w",
-                              properties={"org.slf4j.simpleLogger.defaultLogLevel": "off"})
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
-            try:
-                judge_java(t, Judge(client.stdout), client.stdin, proxy, writer, rounds, nodes)
-            finally:
-                client.kill()
+        watcher = server.client(timeout=LONG)
+        session = watcher.session
+        seen = watcher.call("sync", "/").zxid
+        after = lost = more = wrong = 0
+        for _ in range(rounds):
+            watcher.drop()
+            first = after
+            after = change(writer, after, nodes // 2)
+            watcher = server.client(session=session.id, password=session.password, last_zxid=seen,
+                                    timeout=LONG)
+            watcher.send("set_watches2", seen, persistent=["/w"], recursive=["/w"], child=["/w"],
+                         exist=["/w/%d" % n for n in range(first, first + nodes)])
+            after = change(writer, after, nodes - nodes // 2)
+            while watcher.pending:
+                watcher.recv()
+            watcher.call("ping")
+            seen = watcher.call("sync", "/").zxid
+            want = []
+            for n in range(first, after):
+                path = "/w/%d" % n
+                want += [(CREATED, path), (CHILD, "/w"), (CHANGED, path), (DELETED, path),
+                         (CHILD, "/w")]
+            got = [(event.type, event.path) for event in watcher.events]
+            lost += max(len(want) - len(got), 0)
+            more += max(len(got) - len(want), 0)
+            wrong += got != want
+        watcher.close_session()
+        print("# bare socket: %d changes, %d reconnects: %d events lost, %d too many, %d of %d "
+              "times not exactly what happened" % (after * 3, rounds, lost, more, wrong, rounds))
+        if not t.real:
+            t.eq((lost, more, wrong), (0, 0, 0), "events lost, too many, wrong")
 
 
 def judge_java(t, judge, stdin, proxy, writer, rounds, nodes):
@@ -150,41 +199,41 @@ def judge_java(t, judge, stdin, proxy, writer, rounds, nodes):
     t.ok(judge.connects > rounds, "it was cut off each time")
 
 
-def raw(t, rounds, nodes):
-    """Persistent, recursive and one-shot watches, with the last zxid seen: nothing lost, nothing twice."""
-    with t.server(SETTINGS) as server, server.client(timeout=LONG) as writer:
-        writer.must("create", "/w")
-        watcher = server.client(timeout=LONG)
-        session = watcher.session
-        seen = watcher.call("sync", "/").zxid
-        after = lost = more = wrong = 0
-        for _ in range(rounds):
-            watcher.drop()
-            first = after
-            after = change(writer, after, nodes // 2)
-            watcher = server.client(session=session.id, password=session.password, last_zxid=seen,
-                                    timeout=LONG)
-            watcher.send("set_watches2", seen, persistent=["/w"], recursive=["/w"], child=["/w"],
-                         exist=["/w/%d" % n for n in range(first, first + nodes)])
-            after = change(writer, after, nodes - nodes // 2)
-            while watcher.pending:
-                watcher.recv()
-            watcher.call("ping")
-            seen = watcher.call("sync", "/").zxid
-            want = []
-            for n in range(first, after):
-                path = "/w/%d" % n
-                want += [(CREATED, path), (CHILD, "/w"), (CHANGED, path), (DELETED, path),
-                         (CHILD, "/w")]
-            got = [(event.type, event.path) for event in watcher.events]
-            lost += max(len(want) - len(got), 0)
-            more += max(len(got) - len(want), 0)
-            wrong += got != want
-        watcher.close_session()
-        print("# bare socket: %d changes, %d reconnects: %d events lost, %d too many, %d of %d "
-              "times not exactly what happened" % (after * 3, rounds, lost, more, wrong, rounds))
-        if not t.real:
-            t.eq((lost, more, wrong), (0, 0, 0), "events lost, too many, wrong")
+def test_recipes(t, rounds):
+    """kazoo's recipes."""
+    retry = {"max_tries": -1, "delay": 0.02, "backoff": 1, "max_delay": 1}
+    with t.server(SETTINGS) as server, Proxy(server.address) as proxy:
+        clients = [KazooClient(hosts=proxy.hosts, timeout=LONG / 1000, connection_retry=retry,
+                               command_retry=retry) for _ in range(3)]
+        direct = KazooClient(hosts=server.hosts, timeout=LONG / 1000)
+        try:
+            for client in [direct] + clients:
+                client.start(timeout=PATIENCE)
+            direct.ensure_path("/k/kids")
+            direct.create("/k/sum", b"0")
+            direct.create("/k/data", b"")
+            data, kids = [], []
+            clients[0].DataWatch("/k/data", lambda value, stat: data.append(value))
+            clients[0].ChildrenWatch("/k/kids", kids.append)
+            locked = Locked(clients)
+            for n in range(rounds):
+                before = locked.done
+                proxy.shut()
+                direct.set("/k/data", b"%d" % n)
+                direct.create("/k/kids/%d" % n)
+                proxy.open.set()
+                wait_until(lambda: locked.errors or locked.done >= before + 3, "the lock to go round",
+                           PATIENCE)
+                wait_until(lambda: data[-1] == b"%d" % n and len(kids[-1]) == n + 1,
+                           "what happened meanwhile", PATIENCE)
+            locked.end()
+            t.eq(locked.errors, [], "errors")
+            t.eq(int(direct.get("/k/sum")[0]), locked.done, "additions under the lock")
+            print("# kazoo: %d cuts, %d turns with the lock" % (rounds, locked.done))
+        finally:
+            for client in clients + [direct]:
+                client.stop()
+                client.close()
 
 
 class Locked:
@@ -221,60 +270,15 @@ class Locked:
                 self.errors.append("a client waits for its lock for ever")
 
 
-def recipes(t, rounds):
-    retry = {"max_tries": -1, "delay": 0.02, "backoff": 1, "max_delay": 1}
-    with t.server(SETTINGS) as server, Proxy(server.address) as proxy:
-        clients = [KazooClient(hosts=proxy.hosts, timeout=LONG / 1000, connection_retry=retry,
-                               command_retry=retry) for _ in range(3)]
-        direct = KazooClient(hosts=server.hosts, timeout=LONG / 1000)
-        try:
-            for client in [direct] + clients:
-                client.start(timeout=PATIENCE)
-            direct.ensure_path("/k/kids")
-            direct.create("/k/sum", b"0")
-            direct.create("/k/data", b"")
-            data, kids = [], []
-            clients[0].DataWatch("/k/data", lambda value, stat: data.append(value))
-            clients[0].ChildrenWatch("/k/kids", kids.append)
-            locked = Locked(clients)
-            for n in range(rounds):
-                before = locked.done
-                proxy.shut()
-                direct.set("/k/data", b"%d" % n)
-                direct.create("/k/kids/%d" % n)
-                proxy.open.set()
-                wait_until(lambda: locked.errors or locked.done >= before + 3, "the lock to go round",
-                           PATIENCE)
-                wait_until(lambda: data[-1] == b"%d" % n and len(kids[-1]) == n + 1,
-                           "what happened meanwhile", PATIENCE)
-            locked.end()
-            t.eq(locked.errors, [], "errors")
-            t.eq(int(direct.get("/k/sum")[0]), locked.done, "additions under the lock")
-            print("# kazoo: %d cuts, %d turns with the lock" % (rounds, locked.done))
-        finally:
-            for client in clients + [direct]:
-                client.stop()
-                client.close()
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--reconnects", type=int, default=8, help="of each client (default: 8)")
-        parser.add_argument("--changes", type=int, default=960,
-                            help="to make meanwhile, half of them while it is away (default: 960)")
-    options, server_class = pandotest.arguments(__doc__, more)
-    if shutil.which("javac") is None:
-        pandotest.skip("a Java compiler is missing; put a JDK 25 in the PATH")
-    if jvm.missing():
-        pandotest.skip("ZooKeeper's Java client is missing (package libzookeeper-java)")
-    runner = pandotest.Runner(options, server_class)
-    logging.getLogger("kazoo").addHandler(logging.NullHandler())
-    nodes = max(options.changes // options.reconnects // 3, 2)
-    runner.run("a bare socket", raw, options.reconnects, nodes)
-    runner.run("kazoo's recipes", recipes, options.reconnects)
-    runner.run("ZooKeeper's Java client", java, options.reconnects, nodes)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+def test_java(t, rounds, nodes):
+    """ZooKeeper's Java client."""
+    with t.server(SETTINGS) as server, Proxy(server.address) as proxy, \
+            server.client(timeout=LONG) as writer:
+        writer.must("create", "/w")
+        command = jvm.command(os.path.join(HERE, "Reconnect.java"), proxy.hosts, "/w",
+                              properties={"org.slf4j.simpleLogger.defaultLogLevel": "off"})
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
+            try:
+                judge_java(t, Judge(client.stdout), client.stdin, proxy, writer, rounds, nodes)
+            finally:
+                client.kill()

@@ -1,25 +1,33 @@
-#!/usr/bin/env python3
 """Curator's recipes ignore errors that ZooKeeper never gives. None may hang or stay silent at pandod's limits."""
 
 import pathlib
 import subprocess
-import sys
+
+import pytest
+
+import jvm
+import pandotest
+from command import PATIENCE, expect, pando
+from pandotest import metric, wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python")]
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+pytestmark = [pytest.mark.interop, pytest.mark.needs("sasl")]
 
 SESSION_MS = 600000
 SETTINGS = {"memoryBudgetBytes": "64m", "maxWatchBytesPerConnection": 4096, "maxSessionTimeout": SESSION_MS}
 REFUSED = "zk_pando_growth_refused"
 
 
-def recipes(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    lacking = jvm.missing("curator")
+    if lacking:
+        pandotest.skip("needs " + lacking)
+
+
+def test_recipes(t):
+    """Curator's recipes cope with refusals."""
     with t.server(SETTINGS) as server, server.client(timeout=SESSION_MS) as c:
         for path in "/latch", "/ballast", "/registry", *("/registry/%d" % i for i in range(50)):
             c.must("create", path)
@@ -41,16 +49,3 @@ def recipes(t):
                 expect(t, pando(server, "why", "--session", session), 0, "a limit refused one of its watches")
             finally:
                 curator.kill()
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    lacking = jvm.missing("curator")
-    if lacking:
-        pandotest.skip("needs " + lacking)
-    t.run("Curator's recipes cope with refusals", recipes)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Real clients hold locks through each kind of revocation, connected or cut off. Every lock must pass on, and by then
 its holder must have heard LOST, or still be SUSPENDED.
 
@@ -10,21 +9,29 @@ import pathlib
 import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import golang  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from accounts import password, store, token  # noqa: E402
-from command import TOOL  # noqa: E402
-from programs import Service  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from roles import SETTINGS, run_as  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import golang
+import jvm
+import pandotest
+import web
+from accounts import password, store, token
+from command import TOOL
+from programs import Service
+from proxy import Proxy
+from roles import SETTINGS, run_as
+from variants import Variant
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+OPTIONS = {"consul_lock": False}  # Consul's command too
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.interop, pytest.mark.jars),
+    Variant("consul", pytest.mark.apps, consul_lock=True),
+]
 
 REVOCATIONS = {"ann:old": "user passwd --generate ann", "bob:bob": "user passwd --drop-old bob",
                "cat:cat": "user delete cat", "token:dans": "token revoke dan ci"}
@@ -59,7 +66,48 @@ def states(program, path):
     return [line.split()[1] for line in list(program.output.lines) if line.startswith(path + " ")]
 
 
-def holders(t, server, ports, enter):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    etcd_cluster.need(etcdctl="etcd-client")
+    golang.need(HERE / "revoked/holder.go")
+    if jvm.missing("curator"):
+        pandotest.skip(jvm.missing("curator") + " is missing")
+
+
+@pytest.fixture(scope="module")
+def etcd():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def consul():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def server(t, consul, etcd):
+    settings = {**SETTINGS, "etcdAddress": etcd.address, "consulAddress": consul.address, "maxClientCnxns": 0}
+    with t.server(settings) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def stack(server):
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture(scope="module")
+def ports(consul, etcd, server, stack):
+    return {"zookeeper": web.Port(server.port), "etcd": etcd, "consul": consul}
+
+
+@pytest.fixture
+def enter(stack):
+    return stack.enter_context
+
+
+def test_holders(t, server, ports, enter):
     def start(command):
         return enter(Service(command, env=consul_cluster.environment()))
 
@@ -101,22 +149,3 @@ def holders(t, server, ports, enter):
     t.eq(sorted(left), [], "locks that never passed on")
     for path, program in quitters.items():
         pandotest.wait_until(lambda: program.process.poll() is not None, "the end of " + path)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--consul-lock", action="store_true", help="Consul's command too")))
-    etcd_cluster.need(etcdctl="etcd-client")
-    golang.need(HERE / "revoked/holder.go")
-    if jvm.missing("curator"):
-        pandotest.skip(jvm.missing("curator") + " is missing")
-    etcd, consul = web.Port(), web.Port()
-    settings = {**SETTINGS, "etcdAddress": etcd.address, "consulAddress": consul.address, "maxClientCnxns": 0}
-    with runner.server(settings) as server, contextlib.ExitStack() as stack:
-        ports = {"zookeeper": web.Port(server.port), "etcd": etcd, "consul": consul}
-        runner.run("holders", holders, server, ports, stack.enter_context)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

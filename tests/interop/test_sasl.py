@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Both SASL mechanisms with a real KDC: kazoo, Java's client and the pando command against pandod, and the pando
 command, which is libpando, against ZooKeeper."""
 
@@ -6,28 +5,23 @@ import logging
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 from unittest import mock
 
+import kazoo.client
+import kazoo.security
+import pytest
+
+import built
+import jvm
+import kdc
+import pandotest
+import zkwire
+from command import pando
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
-import jvm  # noqa: E402
-import kdc  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import pando  # noqa: E402
-
-try:
-    import kazoo.client
-    import kazoo.exceptions
-    import kazoo.security
-    import kerberos  # noqa: F401
-    import puresasl  # noqa: F401
-except ImportError as error:
-    pandotest.skip("Python lacks %s" % error.name)
+pytestmark = [pytest.mark.interop, pytest.mark.jars, pytest.mark.needs("sasl")]
 
 SERVICE, OTHER_SERVICE = "zookeeper/127.0.0.1", "coord/other.test"
 USER, BROKER = "ann", "kafka/broker1"
@@ -66,31 +60,35 @@ def kazoo_id(server, **options):
         client.close()
 
 
-def with_kazoo(t, realm, server):
-    t.eq(kazoo_id(server, mechanism="DIGEST-MD5", username="bob", password="bob's secret"), ("sasl", "bob"), "password")
-    before = os.environ["KRB5CCNAME"]
-    os.environ["KRB5CCNAME"] = realm.kinit(USER)
-    try:
-        t.eq(kazoo_id(server, mechanism="GSSAPI"), ("sasl", "ann@" + kdc.REALM), "Kerberos")
-    finally:
-        os.environ["KRB5CCNAME"] = before
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    lacking = kdc.missing() or pandotest.ZooKeeper.missing()
+    if lacking:
+        pandotest.skip("needs " + lacking)
+    logging.getLogger("kazoo").setLevel(logging.CRITICAL)
+    os.umask(0o077)
 
 
-def with_java(t, realm, server):
-    jaas = write(realm, "client.conf", "Kerberos { %s };\nPassword { %s };\nWrong { %s };\n" % (
-        realm.login_module(BROKER), DIGEST + 'username="bob" password="bob\'s secret";',
-        DIGEST + 'username="bob" password="guess";'))
-    properties = {JAAS: jaas, "java.security.krb5.conf": realm.configuration, "zookeeper.server.principal": SERVICE,
-                  **jvm.DIGEST_MD5}
-    done = subprocess.run(
-        jvm.command(os.path.join(HERE, "SaslLogin.java"), server.hosts, "Kerberos", "Password", "Wrong",
-                    properties=properties),
-        capture_output=True, text=True, timeout=300, check=False)
-    t.eq(done.stdout.splitlines(), ["Kerberos sasl:%s@%s" % (BROKER, kdc.REALM), "Password sasl:bob", "Wrong refused"],
-         "logins (%s)" % done.stderr[-2000:])
+@pytest.fixture(scope="module")
+def realm():
+    with tempfile.TemporaryDirectory(prefix="pando-sasl-") as folder:
+        with kdc.Kdc(folder, [SERVICE, OTHER_SERVICE, USER, BROKER]) as realm:
+            yield realm
 
 
-def with_pando(t, realm, server):
+@pytest.fixture(scope="module")
+def jaas(realm):
+    return write(realm, "server.conf", "Server {\n%s\n%s\n};\n" % (realm.login_module(SERVICE), USERS))
+
+
+@pytest.fixture(scope="module")
+def server(t, jaas):
+    with t.server({JAAS: jaas, "sessionRequireClientSASLAuth": "true", **PROVIDER}) as server:
+        yield server
+
+
+def test_with_pando(t, realm, server):
+    """The pando command."""
     tickets = realm.kinit(USER)
     t.eq(sasl_id(server, *password_options(realm)), ["sasl:bob"], "password")
     t.eq(sasl_id(server, "--kerberos", KRB5CCNAME=tickets), ["sasl:ann@" + kdc.REALM], "a ticket cache")
@@ -104,14 +102,56 @@ def with_pando(t, realm, server):
     t.ok(line and OTHER_SERVICE in line, "the log has the cause: %s" % line)
 
 
-def exit_during_login(t, realm, server):
+def test_exit_during_login(t, realm, server):
+    """An exit before the login's thread has ended."""
     status, text = pando(server, "--kerberos-service", OTHER_SERVICE, "whoami", KRB5CCNAME=realm.kinit(USER),
-                         LD_PRELOAD=os.environ["PANDO_SLOW_EXIT"])
+                         LD_PRELOAD=built.SLOW_EXIT)
     t.ok(status == 7 and "the login thread is held up" in text, "a refusal, not a crash: %d %s" % (status, text))
 
 
-def replay_cache(t, realm):
-    """TMPDIR stands in for /var/tmp, which a container's read-only root makes just as unusable."""
+def test_with_kazoo(t, realm, server):
+    t.eq(kazoo_id(server, mechanism="DIGEST-MD5", username="bob", password="bob's secret"), ("sasl", "bob"), "password")
+    before = os.environ["KRB5CCNAME"]
+    os.environ["KRB5CCNAME"] = realm.kinit(USER)
+    try:
+        t.eq(kazoo_id(server, mechanism="GSSAPI"), ("sasl", "ann@" + kdc.REALM), "Kerberos")
+    finally:
+        os.environ["KRB5CCNAME"] = before
+
+
+def test_with_java(t, realm, server):
+    jaas = write(realm, "client.conf", "Kerberos { %s };\nPassword { %s };\nWrong { %s };\n" % (
+        realm.login_module(BROKER), DIGEST + 'username="bob" password="bob\'s secret";',
+        DIGEST + 'username="bob" password="guess";'))
+    properties = {JAAS: jaas, "java.security.krb5.conf": realm.configuration, "zookeeper.server.principal": SERVICE,
+                  **jvm.DIGEST_MD5}
+    done = subprocess.run(
+        jvm.command(os.path.join(HERE, "SaslLogin.java"), server.hosts, "Kerberos", "Password", "Wrong",
+                    properties=properties),
+        capture_output=True, text=True, timeout=300, check=False)
+    t.eq(done.stdout.splitlines(), ["Kerberos sasl:%s@%s" % (BROKER, kdc.REALM), "Password sasl:bob", "Wrong refused"],
+         "logins (%s)" % done.stderr[-2000:])
+
+
+def test_short_names(t, realm):
+    """Short names and a superuser.
+
+    The settings of a typical HBase or Kafka site, here with a service name of its own."""
+    jaas = write(realm, "other.conf", "Server { %s };" % realm.login_module(OTHER_SERVICE))
+    settings = {JAAS: jaas, "kerberos.removeHostFromPrincipal": "true", "kerberos.removeRealmFromPrincipal": "true",
+                "security.auth_to_local": "RULE:[1:$1@$0](ann@.*)s/.*/admin/ DEFAULT", "superUser": "admin"}
+    with t.server(settings) as server:
+        for principal, wanted in ((BROKER, ["sasl:kafka"]), (USER, ["sasl:admin", "super:"])):
+            t.eq(sasl_id(server, "--kerberos-service", OTHER_SERVICE, KRB5CCNAME=realm.kinit(principal)), wanted,
+                 principal)
+        t.eq(pando(server, *password_options(realm), "whoami")[0], 7, "a password where there is only Kerberos")
+        t.eq(server.terminate(), 0, "exit status")
+
+
+def test_replay_cache(t, realm):
+    """The replay cache needs only the data directory.
+
+    TMPDIR stands in for /var/tmp, which a container's read-only root makes just as unusable."""
     settings = {JAAS: write(realm, "replay.conf", "Server { %s };" % realm.login_module(SERVICE))}
     tickets, nowhere = realm.kinit(USER), os.path.join(realm.folder, "nowhere")
     with mock.patch.dict(os.environ, TMPDIR=nowhere):
@@ -127,20 +167,8 @@ def replay_cache(t, realm):
         t.ok(line and nowhere in line, "the log has the cause: %s" % line)
 
 
-def short_names(t, realm):
-    """The settings of a typical HBase or Kafka site, here with a service name of its own."""
-    jaas = write(realm, "other.conf", "Server { %s };" % realm.login_module(OTHER_SERVICE))
-    settings = {JAAS: jaas, "kerberos.removeHostFromPrincipal": "true", "kerberos.removeRealmFromPrincipal": "true",
-                "security.auth_to_local": "RULE:[1:$1@$0](ann@.*)s/.*/admin/ DEFAULT", "superUser": "admin"}
-    with t.server(settings) as server:
-        for principal, wanted in ((BROKER, ["sasl:kafka"]), (USER, ["sasl:admin", "super:"])):
-            t.eq(sasl_id(server, "--kerberos-service", OTHER_SERVICE, KRB5CCNAME=realm.kinit(principal)), wanted,
-                 principal)
-        t.eq(pando(server, *password_options(realm), "whoami")[0], 7, "a password where there is only Kerberos")
-        t.eq(server.terminate(), 0, "exit status")
-
-
-def bad_keytabs(t, realm):
+def test_bad_keytabs(t, realm):
+    """An unusable keytab stops the start."""
     module = realm.login_module(SERVICE)
     for what, wrong in (("missing", module.replace(".keytab", ".gone")),
                         ("of another principal", module.replace(realm.keytab(SERVICE), realm.keytab(USER)))):
@@ -151,7 +179,8 @@ def bad_keytabs(t, realm):
              "a keytab that is %s: %s" % (what, done.stderr))
 
 
-def key_versions(t, realm):
+def test_key_versions(t, realm):
+    """A key with another version number than the KDC's."""
     service, tickets = "coord/typed.test", realm.kinit(USER)
     realm.run("kadmin.local", text="addprinc -pw right -kvno 3 %s\n" % service)
 
@@ -182,7 +211,8 @@ def zookeeper_with(realm, module):
     return server.start()
 
 
-def against_zookeeper(t, realm):
+def test_against_zookeeper(t, realm):
+    """libpando against ZooKeeper."""
     with zookeeper_with(realm, USERS) as server:
         t.eq(sasl_id(server, *password_options(realm)), ["sasl:bob"], "password")
         status, text = pando(server, *password_options(realm, "guess"), "whoami")
@@ -190,31 +220,3 @@ def against_zookeeper(t, realm):
     with zookeeper_with(realm, realm.login_module(SERVICE)) as server:
         t.eq(sasl_id(server, "--kerberos", KRB5CCNAME=realm.kinit(BROKER)), ["sasl:%s@%s" % (BROKER, kdc.REALM)],
              "Kerberos")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    lacking = kdc.missing() or pandotest.ZooKeeper.missing()
-    if lacking:
-        pandotest.skip("needs " + lacking)
-    logging.getLogger("kazoo").setLevel(logging.CRITICAL)
-    os.umask(0o077)
-    runner = pandotest.Runner(options, server_class)
-    with tempfile.TemporaryDirectory(prefix="pando-sasl-") as folder, \
-            kdc.Kdc(folder, [SERVICE, OTHER_SERVICE, USER, BROKER]) as realm:
-        jaas = write(realm, "server.conf", "Server {\n%s\n%s\n};\n" % (realm.login_module(SERVICE), USERS))
-        with runner.server({JAAS: jaas, "sessionRequireClientSASLAuth": "true", **PROVIDER}) as server:
-            runner.run("the pando command", with_pando, realm, server)
-            runner.run("an exit before the login's thread has ended", exit_during_login, realm, server)
-            runner.run("kazoo", with_kazoo, realm, server)
-            runner.run("Java", with_java, realm, server)
-        runner.run("short names and a superuser", short_names, realm)
-        runner.run("the replay cache needs only the data directory", replay_cache, realm)
-        runner.run("an unusable keytab stops the start", bad_keytabs, realm)
-        runner.run("a key with another version number than the KDC's", key_versions, realm)
-        runner.run("libpando against ZooKeeper", against_zookeeper, realm)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

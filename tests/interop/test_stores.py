@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Key stores and trust stores made by keytool and openssl. Java says which certificate each presents and whom it
 trusts, and pandod and the command must agree."""
 
@@ -8,19 +7,20 @@ import os
 import shutil
 import ssl
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
+import jvm
+import pandotest
+import pki
+import web
+import zkwire
+from command import PATIENCE, expect, pando
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+pytestmark = [pytest.mark.slow, pytest.mark.interop, pytest.mark.jars]
 
 WORD = "changeit"
 NO_PASSWORD = ["-J-Dkeystore.pkcs12.%sAlgorithm=NONE" % name for name in ("certProtection", "mac")]
@@ -147,7 +147,21 @@ def trusted_by_command(site, store):
             if pando("cert", "check", who.cert, "--ca", store[0], *password_option(site, store[1]))[0] == 0]
 
 
-def table(t, site):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if jvm.missing():
+        pandotest.skip("Java's answers need %s" % jvm.missing())
+
+
+@pytest.fixture(scope="module")
+def site():
+    with tempfile.TemporaryDirectory(prefix="pando-stores-") as folder:
+        site = StoreMaker(folder)
+        yield site
+
+
+def test_table(t, site):
+    """Stores are read as Java reads them."""
     stores = make_stores(site)
     java = ask_java(site, stores)
     t.eq(java["chain.p12"][1], ["server.crt"], "Java trusts a key's own certificate, and not its CA")
@@ -163,8 +177,10 @@ def table(t, site):
         t.eq(trusted_by_command(site, store), trusted, name + " as --ca")
 
 
-def client_key(t, site):
-    """A client chooses among its keys as a server does."""
+def test_client_key(t, site):
+    """A client presents its renewed key.
+
+    A client chooses among its keys as a server does."""
     old = site.ca.client("old", subject="/CN=admin", dates=pki.EXPIRED)
     both = site.joined("renewed.pem", old.key, old.cert, site.admin.key, site.admin.cert)
     with t.server(site.settings(keyStore=(site.server.pem(),), trustStore=(site.ca.cert,))) as server:
@@ -174,8 +190,10 @@ def client_key(t, site):
     t.eq(json.loads(pando("-o", "json", "cert", "check", both)[1])["notAfter"], "2099-12-31T00:00:00Z", "cert check")
 
 
-def on_both_servers(t, site):
-    """One file is both stores, and clients must log in with a certificate."""
+def test_on_both_servers(t, site):
+    """One store for both, and a certificate without a subject.
+
+    One file is both stores, and clients must log in with a certificate."""
     store = site.keytool("both.p12", trusting(site.other_ca), start=site.openssl("own.p12", site.server)), WORD
     nameless = site.other_ca.client("nameless", subject="/", hosts=["app.example.net"])
     settings = {**site.settings(keyStore=store, trustStore=store), "ssl.hostnameVerification": "false",
@@ -193,8 +211,10 @@ def on_both_servers(t, site):
                 t.eq(client.err("set_acl", "/mine", acl), 0, which + ": that ACL can be set again")
 
 
-def guide_certificate(t, site):
-    """Since 3.9, ZooKeeper's Java client looks for the name that 127.0.0.1 resolves to."""
+def test_guide_certificate(t, site):
+    """Java accepts the certificate that pando-cert(1) advises.
+
+    Since 3.9, ZooKeeper's Java client looks for the name that 127.0.0.1 resolves to."""
     hosts, folder = "127.0.0.1,localhost", site.path("guide")
     for words in (("init", folder), ("issue", folder, "server", "--member", hosts), ("issue", folder, "app")):
         expect(t, pando("cert", *words), 0)
@@ -223,8 +243,10 @@ def probe(number, context):
     return None
 
 
-def force_https(t, site):
-    """Clients and members have different CAs."""
+def test_force_https(t, site):
+    """admin.forceHttps serves probes.
+
+    Clients and members have different CAs."""
     number, member = pandotest.free_port(), site.other_ca.member("member")
     https = {"admin.enableServer": "true", "admin.serverPort": number, "admin.serverAddress": web.HOST,
              "admin.forceHttps": "true", "4lw.commands.whitelist": "*"}
@@ -250,21 +272,3 @@ def force_https(t, site):
         pandotest.wait_until(lambda: "exempts admin.serverPort" in server.stderr(), "its warning")
     t.ok(not is_accepted(https), "--check refuses HTTPS without a certificate")
     t.ok(not is_accepted({**https, **need, "ssl.keyStore.location": site.server.pem()}), "and a need without a CA")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    if jvm.missing():
-        pandotest.skip("Java's answers need %s" % jvm.missing())
-    with tempfile.TemporaryDirectory(prefix="pando-stores-") as folder:
-        site = StoreMaker(folder)
-        runner.run("stores are read as Java reads them", table, site)
-        runner.run("a client presents its renewed key", client_key, site)
-        runner.run("one store for both, and a certificate without a subject", on_both_servers, site)
-        runner.run("Java accepts the certificate that pando-cert(1) advises", guide_certificate, site)
-        runner.run("admin.forceHttps serves probes", force_https, site)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """kazoo and ZooKeeper's Java client over TLS, against a server whose trust store keytool made.
 
 Debian builds ZooKeeper's C client without TLS, so it is not here."""
@@ -6,22 +5,19 @@ Debian builds ZooKeeper's C client without TLS, so it is not here."""
 import os
 import queue
 import subprocess
-import sys
 import tempfile
 
+import pytest
+from kazoo.client import KazooClient
+from kazoo.security import CREATOR_ALL_ACL
+
+import jvm
+import pandotest
+import pki
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-
-try:
-    from kazoo.client import KazooClient
-    from kazoo.security import CREATOR_ALL_ACL
-except ImportError as missing:
-    pandotest.skip("kazoo is missing (package python3-kazoo): %s" % missing)
+pytestmark = [pytest.mark.interop, pytest.mark.jars]
 
 PATIENCE = 240
 SUBJECTS = ["/DC=com/DC=example/C=DE/ST=Hessen/L=Köln/street=Main St/O=Example, Inc./OU=a/OU=b/CN=alice",
@@ -29,7 +25,44 @@ SUBJECTS = ["/DC=com/DC=example/C=DE/ST=Hessen/L=Köln/street=Main St/O=Example,
             r'/O=#1 <a>;"b"=c\\d\+e/CN= 日本 ']
 
 
-def kazoo(t, ca, hosts):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if pandotest.ZooKeeper.missing():
+        pandotest.skip("the Java client needs %s" % pandotest.ZooKeeper.missing())
+
+
+@pytest.fixture(scope="module")
+def folder():
+    with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
+        yield folder
+
+
+@pytest.fixture(scope="module")
+def ca(folder):
+    return pki.CA(folder)
+
+
+@pytest.fixture(scope="module")
+def port(t, folder, ca):
+    trust = os.path.join(folder, "truststore.p12")
+    port = pandotest.free_port()
+    subprocess.run(["keytool", *("-J" + option for option in jvm.OPTIONS), "-importcert", "-noprompt",
+                    "-file", ca.cert, "-keystore", trust, "-storepass", "changeit"],
+                   capture_output=True, check=True)
+    with t.server({"secureClientPort": port, "secureClientPortAddress": "127.0.0.1",
+                   "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
+                   "ssl.keyStore.location": ca.member("server", key="rsa:2048").pkcs12("changeit"),
+                   "ssl.keyStore.password": "changeit",
+                   "ssl.trustStore.location": trust, "ssl.trustStore.password": "changeit"}):
+        yield port
+
+
+@pytest.fixture
+def hosts(port):
+    return "127.0.0.1:%d" % port
+
+
+def test_kazoo(t, ca, hosts):
     who = ca.client("kazoo")
     client = KazooClient(hosts=hosts, timeout=40, use_ssl=True, ca=ca.cert, certfile=who.cert, keyfile=who.key)
     client.start(timeout=PATIENCE)
@@ -46,7 +79,8 @@ def kazoo(t, ca, hosts):
         client.close()
 
 
-def java(t, ca, hosts):
+def test_java(t, ca, hosts):
+    """Java with Netty."""
     clients = [ca.client("java%d" % number, subject=subject) for number, subject in enumerate(SUBJECTS)]
     for who in clients:
         who.pem()
@@ -56,27 +90,3 @@ def java(t, ca, hosts):
     lines = done.stdout.splitlines()
     t.eq((done.returncode, len(lines)), (0, 2 * len(SUBJECTS)), "status and lines")
     t.eq(lines[1::2], lines[0::2], "the identities are Java's names of the subjects")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if pandotest.ZooKeeper.missing():
-        pandotest.skip("the Java client needs %s" % pandotest.ZooKeeper.missing())
-    runner = pandotest.Runner(options, server_class)
-    with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
-        ca, trust, port = pki.CA(folder), os.path.join(folder, "truststore.p12"), pandotest.free_port()
-        subprocess.run(["keytool", *("-J" + option for option in jvm.OPTIONS), "-importcert", "-noprompt",
-                        "-file", ca.cert, "-keystore", trust, "-storepass", "changeit"],
-                       capture_output=True, check=True)
-        with runner.server({"secureClientPort": port, "secureClientPortAddress": "127.0.0.1",
-                            "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
-                            "ssl.keyStore.location": ca.member("server", key="rsa:2048").pkcs12("changeit"),
-                            "ssl.keyStore.password": "changeit",
-                            "ssl.trustStore.location": trust, "ssl.trustStore.password": "changeit"}):
-            runner.run("kazoo", kazoo, ca, "127.0.0.1:%d" % port)
-            runner.run("Java with Netty", java, ca, "127.0.0.1:%d" % port)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

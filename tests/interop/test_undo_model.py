@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A random accident under running applications of kazoo, Curator, etcd and Consul, which also work while undo waits
 for its answer. Afterwards the durable data equal those before, or undo has named each difference.
 
@@ -9,20 +8,20 @@ import pathlib
 import random
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+import consul
+import pytest
+from kazoo.client import KazooClient
 
-import consul  # noqa: E402
-from kazoo.client import KazooClient  # noqa: E402
+import consul_cluster
+import jvm
+import key_commands
+import pandotest
+from command import Tool, expect, pando
+from python_etcd3 import etcd3
 
-import consul_cluster  # noqa: E402
-import jvm  # noqa: E402
-import key_commands  # noqa: E402
-import pandotest  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
-from python_etcd3 import etcd3  # noqa: E402
+OPTIONS = {"seed": 1, "rounds": 60}
+pytestmark = [pytest.mark.interop, pytest.mark.gate(stage="address"), pytest.mark.needs("etcd")]
 
 DIRECTORIES = ["", "/a", "/a/b", "/c"]
 LEAVES = [directory + name for directory in DIRECTORIES for name in ("/x", "/y")]
@@ -175,7 +174,14 @@ class Round:
         self.t.eq([path for path in set(after) - set(before) if not re.search("/lock|/members", path)], [], "new data")
 
 
-def agrees_with_the_model(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if jvm.missing("curator"):
+        pandotest.skip("needs " + jvm.missing("curator"))
+
+
+def test_agrees_with_the_model(t):
+    """Undo agrees with the model."""
     agent, rand, seen = consul_cluster.Client(), random.Random(t.options.seed), collections.Counter()
     source = pathlib.Path(__file__).with_name("Application.java")
     with key_commands.serve(t, {"consulAddress": agent.address, "znode.container.checkIntervalMs": 3600000}) as server:
@@ -191,18 +197,3 @@ def agrees_with_the_model(t):
         server.kazoo.stop()
     print("# seed %d: %s" % (t.options.seed, dict(seen)))
     t.ok(set(seen) >= {"skip-changed", "skip-contender", "the tree has changed", "session"}, "what has occurred")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--seed", type=int, default=1)
-        parser.add_argument("--rounds", type=int, default=60)
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    if jvm.missing("curator"):
-        pandotest.skip("needs " + jvm.missing("curator"))
-    t.run("undo agrees with the model", agrees_with_the_model)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`pando config import --spring` reads random scalars as SnakeYAML does."""
 
 import json
@@ -6,15 +5,15 @@ import pathlib
 import random
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
+import command
+import jvm
+import pandotest
+
+pytestmark = pytest.mark.interop
 
 JARS = jvm.debian("snakeyaml")
 PARTS = [*"0011789_..ef", "00", "0x", "0b", "e-", "E+", ":5", ":30", ":60", "1234567"]
@@ -27,7 +26,13 @@ def is_longer_form(theirs, ours):
     return "E" in theirs and "E" in ours and len(theirs) > 17 and float(theirs) == float(ours)
 
 
-def scalars(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if shutil.which("java") is None or not pathlib.Path(JARS[0]).exists():
+        pandotest.skip("java and libyaml-snake-java")
+
+
+def test_scalars(t):
     dice = random.Random(1)
     texts = CHOSEN + [dice.choice(("", "", "-", "+")) + "".join(dice.choices(PARTS, k=dice.randint(1, 5)))
                       for _ in range(6000)]
@@ -41,15 +46,3 @@ def scalars(t):
     values = (json.loads(row)["value"] for row in rows.splitlines())
     t.eq([(text, theirs, ours) for (text, theirs), ours in zip(expected.items(), values, strict=True)
           if theirs != ours and not is_longer_form(theirs, ours)], [], "differences")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    if shutil.which("java") is None or not pathlib.Path(JARS[0]).exists():
-        pandotest.skip("java and libyaml-snake-java")
-    t.run("scalars", scalars)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,18 @@
-#!/usr/bin/env python3
 """Drives zkCli.sh, the shell of ZooKeeper's Java client: one process, a few dozen commands.
 
 Every command is followed by a look at a node that does not exist, whose error tells where its
 output ends.
 """
 
-import os
 import re
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
+import pytest
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
+import jvm
+import pandotest
+
+pytestmark = [pytest.mark.interop, pytest.mark.jars]
 
 PATIENCE = 240
 
@@ -136,7 +133,14 @@ def clean(text):
     return "\n".join(line for line in text.split("\n") if line.strip() and not line.startswith("SLF4J:"))
 
 
-def zkcli(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    if jvm.missing():
+        pandotest.skip("zkCli.sh is missing (package zookeeper)")
+
+
+def test_zkcli(t):
+    """zkCli.sh."""
     with t.server({"tickTime": 2000}) as server:
         commands = COMMANDS + [("close", None), ("connect " + server.hosts, None)] + AFTER_CLOSE
         script = "ls /begin\n"  # what comes before its answer is about the connection, or may be
@@ -168,16 +172,3 @@ def zkcli(t):
         with server.client() as client:
             t.eq(sorted(client.must("children", "/")), ["big", "null", "zookeeper"],
                  "quit took the ephemeral")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if jvm.missing():
-        pandotest.skip("zkCli.sh is missing (package zookeeper)")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("zkCli.sh", zkcli)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

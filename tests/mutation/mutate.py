@@ -28,6 +28,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, replace
@@ -56,7 +57,7 @@ SIMULATOR = "tests/sim/sim"
 SERVER = "daemon/pandod"
 LINK_SECONDS = 0.1
 SCRIPT_SECONDS = 1  # to start a script and its server
-CASE = re.compile(r"(ok|not ok) \d+ - (.*) \(\d+ checks, ([\d.]+) s\)$")
+CASE = re.compile(r"(.*::.*) (PASSED|FAILED) ")
 
 
 def say(text: str) -> None:
@@ -99,10 +100,12 @@ def survey_test(variant: Variant, lines: list[tuple[str, int]], test: Test) -> l
             return hits
 
         def note_cases(output: Iterator[str]) -> None:
+            began = time.monotonic()
             for match in filter(None, map(CASE.match, output)):
-                case = replace(test, name=f"{test.name}, {match[2]}", arguments=test.arguments + ["--only", match[2]],
-                               seconds=float(match[3]) + SCRIPT_SECONDS, hits=new_hits())
-                if match[1] == "ok":
+                case = replace(test, name=f"{test.name}, {match[1].partition('::')[2]}", arguments=[match[1]],
+                               seconds=time.monotonic() - began + SCRIPT_SECONDS, hits=new_hits())
+                began = time.monotonic()
+                if match[2] == "PASSED":
                     cases.append(case)
                 else:
                     say(f"left out, since it fails without a mutant: {case.name}")
@@ -241,8 +244,10 @@ def measure(arguments: argparse.Namespace, work: Path, pool: ThreadPoolExecutor)
     if not any(mutant.file.startswith(f"{COMMAND}/") for mutant in chosen):
         tests = [test for test in tests if test.program != COMMAND]
     originals = {build.objects_of(file)[0] for file in {mutant.file for mutant in chosen}}
-    helpers = {"meson-test-prereq" for test in tests if test.program == COMMAND}
-    build.run(["ninja", SERVER] + sorted(originals | helpers | {test.program for test in tests}))
+    if files := [test.arguments[0] for test in tests if test.program == COMMAND]:
+        subprocess.run([sys.executable, "-m", "pytest", "--build-only", "-qq", *files], check=True,
+                       env={**os.environ, "BUILD": str(build.path)})
+    build.run(["ninja", SERVER] + sorted(originals | {test.program for test in tests}))
     sample = compile_sample(build, work, chosen, arguments.count)
     if not sample:
         return

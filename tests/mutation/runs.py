@@ -11,13 +11,15 @@ import threading
 import time
 from collections import Counter
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Callable, Iterator
 
 from variant import Build, Variant
 
 COMMAND = "tools/pando"
-LIBRARY_TESTS = ("recipes", "recipes-memory", "client-calls")
+LIBRARY_PROGRAMS = re.compile(r"tests/client/client_(transactions|calls|memory)|tests/recipes/recipes"
+                              r"(_(trouble|mutex|refused|secrets|semaphore|candidate|mistakes|obvious|memory))?")
+# One process, so that a line for each case comes as soon as it has ended.
+PYTEST = [sys.executable, "-m", "pytest", "--no-build", "--jobs=0", "-v", "-p", "no:cacheprovider"]
 # The Python tests of the command, without those that install servers.
 COMMAND_SCRIPTS = re.compile(r"/proc/(command|history)/test_(?!setup|install)|/test_(secrets|spring|keyspace_commands|"
                              r"real_jobs|key_safety|undo_model|keyspace_owner|keyspace_records)\.py")
@@ -42,7 +44,7 @@ class Test:
     program: str
     arguments: list[str]
     environment: dict[str, str] = field(default_factory=dict)
-    launcher: list[str] = field(default_factory=list)  # starts a server, and then the program
+    is_pytest: bool = False  # then the arguments are pytest's
     seconds: float = 0  # in the survey
     hits: Counter[tuple[str, int]] = field(default_factory=Counter)  # by file and line
 
@@ -59,10 +61,7 @@ def fast_tests(build: Build) -> Iterator[Test]:
     for test in json.loads((build.path / "meson-info/intro-tests.json").read_text()):
         command = [word.removeprefix(f"{build.path}/") for word in test["cmd"]]
         is_compiled = command[0] != test["cmd"][0]
-        if test["name"] in LIBRARY_TESTS:
-            for program in command[2:]:
-                yield Test(Path(program).name, program, [], test["env"], launcher=command[:2])
-        elif test["name"] == "sim table":  # as a whole, it would fit no budget
+        if test["name"] == "sim table":  # as a whole, it would fit no budget
             build.run(["ninja", command[0]])
             for part in build.run([test["cmd"][0], "--list"]).splitlines():
                 yield Test(f"sim table {part}", command[0], [part])
@@ -70,12 +69,19 @@ def fast_tests(build: Build) -> Iterator[Test]:
             yield Test(test["name"], command[0], command[1:] + ["--count", "1"])
         elif is_compiled and set(test["suite"]) <= {"pando", "pando:quick"}:
             yield Test(test["name"], command[0], command[1:], test["env"])
-        elif any(map(COMMAND_SCRIPTS.search, command)) and {"pando:slow", "pando:long"}.isdisjoint(test["suite"]):
-            yield Test(test["name"], COMMAND, test["cmd"][2:], test["env"], launcher=test["cmd"][:2])
+    environment = {"BUILD": str(build.path)}
+    for target in json.loads((build.path / "meson-info/intro-targets.json").read_text()):
+        if LIBRARY_PROGRAMS.fullmatch(program := os.path.relpath(target["filename"][0], build.path)):
+            case = f"{build.root}/tests/client/test_calls.py::test_program[client-{target['name']}]"
+            yield Test(target["name"], program, [case], environment, is_pytest=True)
+    for file in sorted(build.root.glob("tests/**/test_*.py")):
+        if COMMAND_SCRIPTS.search(str(file)):
+            yield Test(file.stem, COMMAND, [str(file), "-m", "not (slow or long or apps)"], environment, is_pytest=True)
 
 
 def first_failure(lines: Iterator[str]) -> str | None:
-    return next((line.strip() for line in lines if re.match(r"not ok|seed \d+ .*failed", line)), None)
+    failure = r"not ok|seed \d+ .*failed|.*::.* (FAILED|ERROR)"
+    return next((line.strip() for line in lines if re.match(failure, line)), None)
 
 
 def run(variant: Variant, test: Test, seconds: int, environment: dict[str, str],
@@ -85,10 +91,11 @@ def run(variant: Variant, test: Test, seconds: int, environment: dict[str, str],
     # A process that has just been killed may still write there; what is left goes with the variant.
     with tempfile.TemporaryDirectory(dir=variant.directory, ignore_cleanup_errors=True) as scratch:
         environment = {**os.environ, **ENVIRONMENT, **test.environment, **environment, "TMPDIR": scratch}
-        command, user = test.launcher + [program] + test.arguments, None
-        patience = LIBRARY_DEADLOCK_SECONDS if test.launcher else DEADLOCK_SECONDS
+        command, user, patience = [program, *test.arguments], None, DEADLOCK_SECONDS
+        if test.is_pytest and test.program != COMMAND:
+            command, patience = [*PYTEST, *test.arguments, f"--set=programs={[program]}"], LIBRARY_DEADLOCK_SECONDS
         if test.program == COMMAND:
-            command, user, patience = CONFINED + test.launcher + test.arguments, USER, seconds
+            command, user, patience = CONFINED + PYTEST + test.arguments, USER, seconds
             environment |= {"PANDO_TOOL": program, "HOME": scratch}
         if user is not None:
             shutil.chown(scratch, user, user)

@@ -1,22 +1,31 @@
-#!/usr/bin/env python3
-"""test_crowd.py [--actions N] [--seed N] [--each] MEMBER: twenty processes take part in recipes (member.c) while some
+"""Twenty processes take part in recipes (member.c) while some
 of them are killed or stopped for longer than their sessions, and the server is killed and started again. Whatever
 happens: fencing numbers only grow, no more have a lease than there are, no reader sees a writer at work, no item of
 the queue is lost or done twice, the counter is exact, nobody gets through a barrier early, and in the end everybody
 gets on."""
 
-import os
 import random
 import signal
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from programs import PATIENCE, Member  # noqa: E402
+import built
+from pandotest import wait_until
+from programs import PATIENCE, Member
+from variants import Variant
+
+OPTIONS = {
+    "actions": 12,  # how many bad things
+    "seed": random.randrange(1 << 32),  # which ones
+    "each": False,  # one recipe after the other, all twenty at each
+}
+VARIANTS = [
+    Variant("plain"),
+    Variant("long", pytest.mark.long, actions=1000),
+    Variant("each", pytest.mark.long, actions=100, each=True),
+]
+PROGRAM = built.target("tests/recipes/recipes_member")
 
 CROWD = {"lock": 4, "leader": 2, "semaphore": 3, "rw": 3, "counter": 2, "queue": 2, "barrier": 4}
 LEASES = 2  # of the semaphore, in member.c
@@ -114,16 +123,16 @@ def trouble(server, recipes, members, done, program, draw):
 
 def crowd(t, options, recipes):
     draw = random.Random(options.seed)
-    print("# --seed %d" % options.seed)
+    print("# --set seed=%d" % options.seed)
     with t.server({"tickTime": 500, "maxClientCnxns": 0}) as server:
         prepare(server)
-        members = [Member(options.program, server.hosts, r, count) for r, count in recipes.items()
+        members = [Member(PROGRAM, server.hosts, r, count) for r, count in recipes.items()
                    for _ in range(count)]
         done, kinds = [], []
         try:
             for i in range(options.actions):
                 put_items(server, i * ITEMS)
-                kinds.append(trouble(server, recipes, members, done, options.program, draw))
+                kinds.append(trouble(server, recipes, members, done, PROGRAM, draw))
                 note_the_living(server)
             before = {r: sum(m.rounds() for m in members if m.recipe == r) for r in recipes}
             for recipe in set(recipes) - {"queue"}:
@@ -171,21 +180,12 @@ def check(t, server, recipes, everybody, may_be_more):
         t.ok(said <= counted <= said + may_be_more, "the counter: %d, said %d" % (counted, said))
 
 
-def main():
-    def more(parser):
-        parser.add_argument("--actions", type=int, default=12, help="how many bad things (12)")
-        parser.add_argument("--seed", type=int, default=random.randrange(1 << 32), help="which ones")
-        parser.add_argument("--each", action="store_true", help="one recipe after the other, all twenty at each")
-        parser.add_argument("program", help="the built recipes_member")
-    options, server_class = pandotest.arguments(__doc__, more)
-    runner = pandotest.Runner(options, server_class)
-    if options.each:
-        for recipe in CROWD:
-            runner.run("a crowd at one %s" % recipe, crowd, options, {recipe: sum(CROWD.values())})
-    else:
-        runner.run("a crowd", crowd, options, CROWD)
-    runner.finish()
+@pytest.mark.when(each=False)
+def test_a_crowd(t):
+    crowd(t, t.options, CROWD)
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(each=True)
+@pytest.mark.parametrize("recipe", CROWD)
+def test_a_crowd_at_one_recipe(t, recipe):
+    crowd(t, t.options, {recipe: sum(CROWD.values())})

@@ -1,23 +1,21 @@
-#!/usr/bin/env python3
-"""test_daily_use.py CYCLE: what queues, barriers, services and settings meet in a day of ordinary use."""
+"""What queues, barriers, services and settings meet in a day of ordinary use."""
 
 import contextlib
 import json
-import os
 import signal
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import disks  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-from command import PATIENCE, TOOL, Tool, environment, expect, pando  # noqa: E402
-from jobs import alive, children, default_signals, lose, until  # noqa: E402
-from zkwire import ALL, NOAUTH, OPEN_ACL  # noqa: E402
+import built
+import disks
+import httpapi
+import roles
+from command import PATIENCE, TOOL, Tool, environment, expect, pando
+from jobs import alive, children, default_signals, lose, until
+from zkwire import ALL, NOAUTH, OPEN_ACL
+
+CYCLE = built.target("tests/recipes/recipes_cycle")
 
 HERE = "ip:127.0.0.1:cdrwa"
 
@@ -37,7 +35,7 @@ def does(t, server, line, status=0, *texts):
 
 
 def cycle(t, server, recipe, path):
-    return subprocess.check_output([t.options.cycle, server.hosts, recipe, path], text=True).splitlines()
+    return subprocess.check_output([CYCLE, server.hosts, recipe, path], text=True).splitlines()
 
 
 def acl_of(server, path):
@@ -45,7 +43,13 @@ def acl_of(server, path):
         return [tuple(entry) for entry in c.must("get_acl", path)[0]]
 
 
-def who_inherits(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with httpapi.serve(t, roles.SETTINGS) as server:
+        yield server
+
+
+def test_who_inherits(t, server):
     closed, opened = [(ALL, "ip", "127.0.0.1")], [tuple(entry) for entry in OPEN_ACL]
     does(t, server, "create /in x " + HERE)
     does(t, server, "create -p /in/shell/a")
@@ -71,18 +75,18 @@ def who_inherits(t, server):
         t.eq(acl_of(old, "/in/a"), opened, "at feature version 10")
 
 
-def a_lock_that_could_not_be_released(t, server):
+def test_a_lock_that_could_not_be_released(t, server):
     does(t, server, "create /stuck x world:anyone:crwa")
     does(t, server, "lock /stuck -- echo ran", 7, "parent's ACL")
     t.eq(server.api.put("/locks/stuck", None, server.api.session()).status, 403, "over HTTP")
 
 
-def a_producer_needs_only_to_create(t, server):
+def test_a_producer_needs_only_to_create(t, server):
     does(t, server, "create -p /drop/entries x world:anyone:c,ip:192.0.2.1:cdrwa")
     does(t, server, "queue put /drop job")
 
 
-def undo_names_the_heirs(t, server):
+def test_undo_names_the_heirs(t, server):
     does(t, server, "create /heirs")
     does(t, server, "acl set /heirs " + HERE)
     zxid = max(json.loads(line)["zxid"] for line in does(t, server, "-o json log /heirs").splitlines())
@@ -90,7 +94,7 @@ def undo_names_the_heirs(t, server):
     does(t, server, ["undo", "-n", hex(zxid)], 0, "/heirs/a", "inherited")
 
 
-def a_record_respects_a_new_layers_acl(t, server):
+def test_a_record_respects_a_new_layers_acl(t, server):
     does(t, server, "create /half")
     does(t, server, "create /half/history")
     does(t, server, "create /half/layers x auth::cdrwa --auth digest:ann:x")
@@ -100,22 +104,7 @@ def a_record_respects_a_new_layers_acl(t, server):
         t.eq([stranger.err("get", path) for path in ["/half/layers/mail", *paths]], [NOAUTH] * 2, "for a stranger")
 
 
-def a_full_server(t, _):
-    with disks.small_disk(300) as folder, t.server({"diskReserveBytes": "64M", "logSegmentBytes": "8M"},
-                                                   folder=folder) as server:
-        does(t, server, ["queue", "put", "/q", *map(str, range(1500))])
-        does(t, server, "queue put --delay 1ms /q late")
-        disks.take_room(folder, 32 << 20)
-        until("the refusal", lambda: pando(server, "queue", "put", "/other", "x")[0] == 10)
-        for line in "lock /l -- true", "elect /e -- true", "service register /s web 80 -- true":
-            does(t, server, line)
-        with contextlib.ExitStack() as stack:
-            workers = [stack.enter_context(started(server, "queue", "take", "-n", "300", "/q")) for _ in range(5)]
-            taken = [line for worker in workers for line in worker.communicate(timeout=PATIENCE)[0].splitlines()]
-        t.eq(sorted(taken), sorted(map(str, range(1500))), "the queue was drained")
-
-
-def a_hard_quota(t, server):
+def test_a_hard_quota(t, server):
     does(t, server, "queue put /limited a")
     does(t, server, "quota set --hard-nodes 6 /limited")
     does(t, server, "queue take /limited", 10, "/limited/entries")
@@ -125,7 +114,7 @@ def a_hard_quota(t, server):
     does(t, server, "queue take /limited", 0, "a")
 
 
-def a_job_that_always_fails(t, server):
+def test_a_job_that_always_fails(t, server):
     job = ["--", "sh", "-c", 'item=$(cat); echo "did $item"; test $item != bad || exit 3']
     does(t, server, "queue put --priority 0 /poison bad")
     does(t, server, "queue put /poison a b")
@@ -144,7 +133,7 @@ def a_job_that_always_fails(t, server):
     t.eq(len(children(server, "/masked/entries")), 2, "an item whose ACL is masked stays where it is")
 
 
-def a_worker_loses_its_item(t, server):
+def test_a_worker_loses_its_item(t, server):
     def end_session():
         with server.client() as c:
             owner = c.must("exists", "/lost/taken/" + children(server, "/lost/taken")[0]).owner
@@ -160,21 +149,14 @@ def a_worker_loses_its_item(t, server):
     does(t, server, "queue take /lost", 0, "a")
 
 
-def a_slow_peer_at_a_barrier(t, server):
+def test_a_slow_peer_at_a_barrier(t, server):
     with started(server, "barrier", "join", "/slow", "2", "--", "sleep", "4") as slow:
         until("the first", lambda: children(server, "/slow"))
         does(t, server, "barrier join -w 3s /slow 2")
         t.eq(slow.wait(PATIENCE), 0, "the slow one")
 
 
-def other_nodes_at_a_barrier(t, server):
-    for line in "create -p /mixed/notes", "create /mixed/closed x ip:192.0.2.1:cdrwa":
-        does(t, server, line)
-    t.ok("ran" not in does(t, server, "barrier join -w 1s /mixed 2 -- echo ran", 10), "they are no participants")
-    does(t, server, "barrier join /mixed 1")
-
-
-def counters_as_people_write_them(t, server):
+def test_counters_as_people_write_them(t, server):
     with server.client() as c:
         for i, data in enumerate((b"5\n", b" 5\r\n", b"five", b"5 6")):
             c.must("create", "/count%d" % i, data)
@@ -182,7 +164,7 @@ def counters_as_people_write_them(t, server):
                  (["OK"], b"6") if i < 2 else (["BAD_ANSWER"], data), "after %r" % data)
 
 
-def registrations(t, server):
+def test_registrations(t, server):
     for option in "--id=eu/1", "--id=..", "--address=10.0.0.7:80", "--address=", "--payload=\udcff":
         does(t, server, ["service", "register", option, "/svc", "web", "80", "--", "true"], 2)
     job = f"trap '{TOOL} service list /svc web; echo stopped; kill $!; exit' TERM; sleep 10000 & echo up; wait"
@@ -196,7 +178,7 @@ def registrations(t, server):
         t.eq(first.communicate(timeout=PATIENCE)[0], "stopped\n", "it is unlisted when it gets the signal")
 
 
-def records_of_other_libraries(t, server):
+def test_records_of_other_libraries(t, server):
     with server.client() as c:
         for path in "/theirs", "/theirs/web":
             c.must("create", path)
@@ -207,7 +189,7 @@ def records_of_other_libraries(t, server):
     t.eq((listed["id"], listed["payload"]), ("\U0001f600", None), "the enabled one")
 
 
-def one_reload_for_a_transaction(t, server):
+def test_one_reload_for_a_transaction(t, server):
     with server.client() as c:
         c.must("create", "/burst")
         zxid = c.call("multi", [("create", "/burst/%d" % i) for i in range(60)]).zxid
@@ -220,7 +202,7 @@ def one_reload_for_a_transaction(t, server):
             t.ok(len(runs) < 5, "few runs before the last: %s" % runs)
 
 
-def a_list_comes_from_one_layer(t, server):
+def test_a_list_comes_from_one_layer(t, server):
     does(t, server, "config set mail hosts[0]=dev hosts[1]=* errors[404]=a second=${hosts[1]:none}")
     does(t, server, "config set mail,prod hosts[0]=prod errors[500]=b", 0, "hides hosts[1]")
     wanted = {"hosts[0]": "prod", "errors[404]": "a", "errors[500]": "b", "second": "none"}
@@ -234,25 +216,30 @@ def a_list_comes_from_one_layer(t, server):
         does(t, server, ["config", "set", layer, pair], 2)
 
 
-def values_as_people_type_them(t, server):
+def test_values_as_people_type_them(t, server):
     wanted = {"010": "10 10 0", "08": "8 8 0", "30 ": "30 30 0", "true ": "-1 -1 1", "9" * 20: "-1 1e+20 0",
               "0x10": "16 16 0", "1e999": "-1 -1 0"}
     does(t, server, ["config", "set", "--root", "/typed", "application", *map("=".join, zip("abcdefg", wanted))])
     t.eq(cycle(t, server, "values", "/typed"), [*wanted.values(), "OK"], "numbers, reals and truth values")
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("cycle"))
-    runner = pandotest.Runner(options, server_class)
-    with httpapi.serve(runner, roles.SETTINGS) as server:
-        for test in (who_inherits, a_lock_that_could_not_be_released, a_producer_needs_only_to_create,
-                     undo_names_the_heirs, a_record_respects_a_new_layers_acl, a_hard_quota, a_job_that_always_fails,
-                     a_worker_loses_its_item, a_slow_peer_at_a_barrier, counters_as_people_write_them, registrations,
-                     records_of_other_libraries, one_reload_for_a_transaction, a_list_comes_from_one_layer,
-                     values_as_people_type_them, other_nodes_at_a_barrier, a_full_server):
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
+def test_other_nodes_at_a_barrier(t, server):
+    for line in "create -p /mixed/notes", "create /mixed/closed x ip:192.0.2.1:cdrwa":
+        does(t, server, line)
+    t.ok("ran" not in does(t, server, "barrier join -w 1s /mixed 2 -- echo ran", 10), "they are no participants")
+    does(t, server, "barrier join /mixed 1")
 
 
-if __name__ == "__main__":
-    main()
+def test_a_full_server(t):
+    with disks.small_disk(300) as folder, t.server({"diskReserveBytes": "64M", "logSegmentBytes": "8M"},
+                                                   folder=folder) as server:
+        does(t, server, ["queue", "put", "/q", *map(str, range(1500))])
+        does(t, server, "queue put --delay 1ms /q late")
+        disks.take_room(folder, 32 << 20)
+        until("the refusal", lambda: pando(server, "queue", "put", "/other", "x")[0] == 10)
+        for line in "lock /l -- true", "elect /e -- true", "service register /s web 80 -- true":
+            does(t, server, line)
+        with contextlib.ExitStack() as stack:
+            workers = [stack.enter_context(started(server, "queue", "take", "-n", "300", "/q")) for _ in range(5)]
+            taken = [line for worker in workers for line in worker.communicate(timeout=PATIENCE)[0].splitlines()]
+        t.eq(sorted(taken), sorted(map(str, range(1500))), "the queue was drained")

@@ -1,17 +1,17 @@
-#!/usr/bin/env python3
-"""test_examples.py GREETER SCHEDULER WORKERS: the example programs of the recipes, started, killed and stopped as
+"""The example programs of the recipes, started, killed and stopped as
 their heads invite people to do."""
 
-import os
 import signal
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from programs import PATIENCE, Program, runs  # noqa: E402
+import built
+from pandotest import wait_until
+from programs import PATIENCE, Program, runs
+
+pytestmark = [pytest.mark.quick, pytest.mark.no_asan]
+GREETER = built.target("recipes/examples/example_greeter")
+WORKERS = built.target("recipes/examples/example_workers")
 
 ELECTION = "/app/scheduler/leader"
 
@@ -20,22 +20,23 @@ def leads(program):
     return any(" leads " in line for line in program.output.lines)
 
 
-def standby_keeps_its_place(t, program):
-    """Another scheduler's runs, in a tree of its own, measure the time."""
-    with t.server() as server, server.client() as c:
-        for path in "/other", "/app", "/app/scheduler", ELECTION, ELECTION + "/latch-0000000000":
-            c.must("create", path)
-        with Program(program, server.hosts, "ann") as ann:
-            wait_until(lambda: len(c.must("children", ELECTION)) == 2, "a standby", PATIENCE)
-            places = sorted(c.must("children", ELECTION))
-            with Program(program, server.hosts + "/other", "bob") as bob:
-                t.ok(bob.line("run 13"), "the other runs")
-            t.eq(sorted(c.must("children", ELECTION)), places, "the queue")
-            ann.process.terminate()
-            t.eq(ann.end(), 0, "a signal ends the wait")
+def test_greeter(t, program=GREETER):
+    with t.server() as server, Program(program, server.hosts, "prod") as greeting, server.client() as c:
+        t.ok(greeting.line("(nothing to say)"), "no configuration yet")
+        c.call("create", "/app")
+        c.call("create", "/app/config")
+        c.call("create", "/app/config/layers")
+        c.call("create", "/app/config/layers/application", b"who = world\n")
+        c.call("create", "/app/config/layers/greeter", b"# for people\ngreeter.text=Hello, ${who}\n")
+        t.ok(greeting.line("Hello, world"), "its text, with what it uses")
+        c.call("create", "/app/config/layers/greeter,prod", b"who=people\n")
+        t.ok(greeting.line("Hello, people"), "the nearest layer")
+        t.eq(len(c.call("children", "/app/services/greeter").value), 1, "it is registered")
+        c.call("set", "/app/config/layers/greeter", b"greeter.stop=yes\n")
+        t.eq(greeting.end(), 0, "told to stop")
 
 
-def scheduler(t, program):
+def test_scheduler(t, program=built.SCHEDULER):
     with t.server() as server, Program(program, server.hosts, "ann") as ann:
         t.ok(ann.line("ann leads"), "the first leads")
         with Program(program, server.hosts, "bob") as bob, Program(program, server.hosts, "cat") as cat:
@@ -64,7 +65,7 @@ def scheduler(t, program):
             t.ok(numbers[-1] - len(numbers) <= 2, "none is missing, but for one of each that was cut off: %s" % numbers)
 
 
-def workers(t, program):
+def test_workers(t, program=WORKERS):
     with t.server() as server:
         pieces = ["piece-%d" % i for i in range(20)]
         with Program(program, server.hosts, "put", *pieces) as put:
@@ -75,30 +76,16 @@ def workers(t, program):
         t.eq(sorted(lines), sorted("%s: %d" % (p, len(p)) for p in pieces), "each once")
 
 
-def greeter(t, program):
-    with t.server() as server, Program(program, server.hosts, "prod") as greeting, server.client() as c:
-        t.ok(greeting.line("(nothing to say)"), "no configuration yet")
-        c.call("create", "/app")
-        c.call("create", "/app/config")
-        c.call("create", "/app/config/layers")
-        c.call("create", "/app/config/layers/application", b"who = world\n")
-        c.call("create", "/app/config/layers/greeter", b"# for people\ngreeter.text=Hello, ${who}\n")
-        t.ok(greeting.line("Hello, world"), "its text, with what it uses")
-        c.call("create", "/app/config/layers/greeter,prod", b"who=people\n")
-        t.ok(greeting.line("Hello, people"), "the nearest layer")
-        t.eq(len(c.call("children", "/app/services/greeter").value), 1, "it is registered")
-        c.call("set", "/app/config/layers/greeter", b"greeter.stop=yes\n")
-        t.eq(greeting.end(), 0, "told to stop")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("programs", nargs=3))
-    runner = pandotest.Runner(options, server_class)
-    for test, program in zip((greeter, scheduler, workers), options.programs):
-        runner.run(test.__name__, lambda t, test=test, program=program: test(t, program))
-    runner.run("a standby keeps its place", standby_keeps_its_place, options.programs[1])
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+def test_standby_keeps_its_place(t, program=built.SCHEDULER):
+    """Another scheduler's runs, in a tree of its own, measure the time."""
+    with t.server() as server, server.client() as c:
+        for path in "/other", "/app", "/app/scheduler", ELECTION, ELECTION + "/latch-0000000000":
+            c.must("create", path)
+        with Program(program, server.hosts, "ann") as ann:
+            wait_until(lambda: len(c.must("children", ELECTION)) == 2, "a standby", PATIENCE)
+            places = sorted(c.must("children", ELECTION))
+            with Program(program, server.hosts + "/other", "bob") as bob:
+                t.ok(bob.line("run 13"), "the other runs")
+            t.eq(sorted(c.must("children", ELECTION)), places, "the queue")
+            ann.process.terminate()
+            t.eq(ann.end(), 0, "a signal ends the wait")

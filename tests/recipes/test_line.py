@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""test_line.py LINE: a step of a lock, an election, a semaphore or a queue costs the same however long the line is.
+"""A step of a lock, an election, a semaphore or a queue costs the same however long the line is.
 The server counts the requests and the children that it examines. LINE (line.c) runs the scenarios and checks their
 order; it does so too against servers that cannot cut pages, and with --zookeeper against the real one."""
 
@@ -9,18 +8,24 @@ import os
 import socket
 import struct
 import subprocess
-import sys
 from collections.abc import Callable
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL  # noqa: E402
-from older import Older  # noqa: E402
-from pandotest import metric  # noqa: E402
+import built
+import httpapi
+import pandotest
+import zkwire
+from command import TOOL
+from older import Older
+from pandotest import metric
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("zookeeper", pytest.mark.long, pytest.mark.interop, zookeeper=True),
+]
+PROGRAM = built.target("tests/recipes/recipes_line")
 
 SCENARIOS = ["lock", "election", "give-up", "read-write", "writers", "lookout", "semaphore", "backlog",
              "idle-consumers", "rush"]
@@ -67,7 +72,7 @@ class MixedVersions(Older):
         self._end(server)
 
 
-def run(t: pandotest.Runner, command: list, **env: str) -> None:
+def run(t: pandotest.Checks, command: list, **env: str) -> None:
     done = subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                           timeout=PATIENCE, env={**os.environ, **env}, check=False)
     t.ok(done.returncode == 0 and ", 0 failed" in done.stdout, "%s: %s" % (command[2:], done.stdout[-1000:]))
@@ -77,7 +82,7 @@ def counters(server: pandotest.Server) -> list[int]:
     return [metric(server, name) for name in ("zk_pando_children_examined", "zk_packets_received")]
 
 
-def expect_constant(t: pandotest.Runner, server: pandotest.Server, work: Callable[[int], None]) -> None:
+def expect_constant(t: pandotest.Checks, server: pandotest.Server, work: Callable[[int], None]) -> None:
     """work(length) builds a line and drains it."""
     costs = []
     for length in SHORT, LONG:
@@ -91,11 +96,25 @@ def expect_constant(t: pandotest.Runner, server: pandotest.Server, work: Callabl
     t.ok(costs[1][0] >= 1, "the counter counts")
 
 
-def constant_cost(t: pandotest.Runner, server: pandotest.Server, program: str, scenario: str) -> None:
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() if t.real else httpapi.serve(t) as server:
+        yield server
+
+
+@pytest.fixture
+def program():
+    return PROGRAM
+
+
+@pytest.mark.when(zookeeper=False)
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_constant_cost(t: pandotest.Checks, server: pandotest.Server, program: str, scenario: str) -> None:
     expect_constant(t, server, lambda length: run(t, [program, server.hosts, scenario, length]))
 
 
-def http_lock(t: pandotest.Runner, server: pandotest.Server) -> None:
+@pytest.mark.when(zookeeper=False)
+def test_http_lock(t: pandotest.Checks, server: pandotest.Server) -> None:
     def work(length: int) -> None:
         api, target = server.api, "/locks/http-%d" % length
         sessions = [api.session() for _ in range(length)]
@@ -110,24 +129,46 @@ def http_lock(t: pandotest.Runner, server: pandotest.Server) -> None:
     expect_constant(t, server, work)
 
 
-def without_pages(t: pandotest.Runner, hosts: str, program: str, **env: str) -> None:
+def without_pages(t: pandotest.Checks, hosts: str, program: str, **env: str) -> None:
     for scenario in SCENARIOS:
         run(t, [program, hosts, scenario, 20], **env)
 
 
-def zookeeper_protocol(t: pandotest.Runner, server: pandotest.Server, program: str) -> None:
+@pytest.mark.when(zookeeper=False)
+def test_zookeeper_protocol(t: pandotest.Checks, server: pandotest.Server, program: str) -> None:
     with Older(server.address, 4) as older:
         without_pages(t, older.hosts, program)
 
 
-def mixed_versions(t: pandotest.Runner, server: pandotest.Server, program: str) -> None:
+@pytest.mark.when(zookeeper=False)
+def test_mixed_versions(t: pandotest.Checks, server: pandotest.Server, program: str) -> None:
     with MixedVersions(server.address) as members:
         without_pages(t, members.hosts, program, PANDO_TEST_CUTS="1")
         t.ok(len(members.is_old) > 2 * len(SCENARIOS), "sessions have moved")
         t.ok(members.pages[False] > 0 and members.pages[True] == 0, "pages at new members only: %s" % members.pages)
 
 
-def bench(t: pandotest.Runner, server: pandotest.Server) -> None:
+@pytest.mark.when(zookeeper=True)
+def test_the_scenarios(t, server, program):
+    without_pages(t, server.hosts, program)
+
+
+@pytest.mark.when(zookeeper=False)
+@pytest.mark.parametrize("scenario, count", [
+    pytest.param("stalled", 4, id="a paused consumer does not stop a queue"),
+    pytest.param("short-timeout", 100, id="paused consumers cause no timeout"),
+    pytest.param("deleted", 4, id="a deleted queue stays deleted"),
+    pytest.param("no-line", 4, id="consumers that may not line up"),
+])
+def test_consumers(t, server, program, scenario, count):
+    run(t, [program, server.hosts, scenario, count])
+
+
+def test_giving_up_leaves_anothers_item_alone(t, server, program):
+    run(t, [program, server.hosts, "loser-gives-up", 4])
+
+
+def test_bench(t: pandotest.Checks, server: pandotest.Server) -> None:
     command = [TOOL, "-s", server.hosts, "-o", "json", "bench", "lock"]
     found = json.loads(subprocess.run([*command, "--contenders", "30", "--count", "50"], stdout=subprocess.PIPE,
                                       timeout=PATIENCE, check=True).stdout)
@@ -152,36 +193,10 @@ class Blind(Older):
         self._end(server)
 
 
-def bench_finds_overlap(t: pandotest.Runner, server: pandotest.Server) -> None:
+def test_bench_finds_overlap(t: pandotest.Checks, server: pandotest.Server) -> None:
     with server.client() as client, Blind(server.address, 9) as blind:
         client.must("create", "/empty")
         done = subprocess.run([TOOL, "-s", blind.hosts, "bench", "--connections", "1",
                                "--contenders", "2", "--count", "2", "--hold", "1000", "lock"],
                               capture_output=True, text=True, timeout=PATIENCE, check=False)
     t.ok(done.returncode == 1 and "held the lock at once" in done.stderr, done.stderr)
-
-
-def main() -> None:
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
-    runner, program = pandotest.Runner(options, server_class), options.program
-    with (runner.server() if runner.real else httpapi.serve(runner)) as server:
-        if runner.real:
-            runner.run("the scenarios", without_pages, server.hosts, program)
-        else:
-            for scenario in SCENARIOS:
-                runner.run("constant cost: " + scenario, constant_cost, server, program, scenario)
-            runner.run("constant cost: a lock over HTTP", http_lock, server)
-            runner.run("with ZooKeeper's protocol alone", zookeeper_protocol, server, program)
-            runner.run("between new and old members", mixed_versions, server, program)
-            runner.run("a paused consumer does not stop a queue", run, [program, server.hosts, "stalled", 4])
-            runner.run("paused consumers cause no timeout", run, [program, server.hosts, "short-timeout", 100])
-            runner.run("a deleted queue stays deleted", run, [program, server.hosts, "deleted", 4])
-            runner.run("consumers that may not line up", run, [program, server.hosts, "no-line", 4])
-        runner.run("giving up leaves another's item alone", run, [program, server.hosts, "loser-gives-up", 4])
-        runner.run("pando bench lock", bench, server)
-        runner.run("pando bench lock finds two holders", bench_finds_overlap, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,29 +1,32 @@
-#!/usr/bin/env python3
-"""test_matrix.py CYCLE: every recipe, in C and in the shell, against every misfortune of its path, access and space.
+"""Every recipe, in C and in the shell, against every misfortune of its path, access and space.
 
 A misfortune prepares a directory, and names the one result that all recipes must give in it. Where kazoo has the
 recipe, it is the control. test_matrix_sessions.py has the misfortunes of a session, and test_matrix_size.py the sizes.
 """
 
 import itertools
-import os
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
+from kazoo import exceptions
+from kazoo.security import make_digest_acl_credential
 
-import bulk  # noqa: E402
-import disks  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
-from cycles import IN_C, IN_KAZOO, IN_THE_SHELL, REQUESTS_MAX, kazoo_client, nodes_below  # noqa: E402
-from jobs import until  # noqa: E402
-from kazoo import exceptions  # noqa: E402
-from kazoo.security import make_digest_acl_credential  # noqa: E402
-from zkwire import ADMIN, ALL, CREATE, DELETE, NOAUTH, READ, WRITE, acl_world  # noqa: E402
+import built
+import bulk
+import disks
+import roles
+from command import PATIENCE, expect, pando
+from cycles import IN_C, IN_KAZOO, IN_THE_SHELL, REQUESTS_MAX, kazoo_client, nodes_below
+from jobs import until
+from variants import Variant
+from zkwire import ADMIN, ALL, CREATE, DELETE, NOAUTH, READ, WRITE, acl_world
+
+VARIANTS = [
+    Variant("plain"),
+    Variant("zookeeper", pytest.mark.interop, zookeeper=True),
+]
+CYCLE = built.target("tests/recipes/recipes_cycle")
 
 ANN, BOB = "ann:secret", "bob:secret"
 NUMBERS = itertools.count()
@@ -36,7 +39,7 @@ def only(*logins):
 
 
 def in_c(cell, recipe, path, login):
-    words = [cell.t.options.cycle, cell.hosts, recipe, path, *filter(None, [login])]
+    words = [CYCLE, cell.hosts, recipe, path, *filter(None, [login])]
     return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=True).stdout.strip()
 
 
@@ -184,12 +187,24 @@ def confined_by_a_role(cell):
     cell.gives("OK", ANN, cell.top + "-in-a-chroot")
 
 
-def with_roles(t):
-    t.only_pandod("ZooKeeper has no roles")
-    with t.server(roles.SETTINGS) as server:
-        roles.confine_ann(t, server.hosts)
-        roles.run_as(t, server.hosts, "create /t/app")
-        column(t, server, confined_by_a_role)
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"enforceQuota": "true", "maxClientCnxns": 0}) as server:
+        yield server
+
+
+def test_many_adds(t, server):
+    def run(clients):
+        path, before = "/adds%d" % clients, received(server)
+        adders = [subprocess.Popen([CYCLE, server.hosts, "many-adds", path], stdout=subprocess.PIPE)
+                  for _ in range(clients)]
+        t.eq({adder.communicate(timeout=PATIENCE)[0] for adder in adders}, {b"OK\n"}, "their results")
+        with server.client() as c:
+            t.eq(int(c.must("get", path)[0]), 300 * clients, "the sum")
+        return (received(server) - before) / (300 * clients)
+
+    t.ok(run(1) < 2.1, "one client takes two requests for an add")
+    t.ok(run(10) < 8, "ten clients take few more")
 
 
 def on_a_full_server(cell):
@@ -200,22 +215,19 @@ def on_a_full_server(cell):
     cell.gives("OK" if is_light else STATUSES[10] if cell.form is in_the_shell else "SYSTEM_ERROR")
 
 
-def with_a_full_disk(t):
-    t.only_pandod("ZooKeeper stops")
-    settings = {"diskReserveBytes": "64M", "logSegmentBytes": "8M"}
-    with disks.small_disk(300) as folder, t.server(settings, folder=folder) as server:
-        expect(t, pando(server, "create", "-p", "/made/it"), 0)
-        disks.take_room(folder, 32 << 20)
-        until("the refusal", lambda: pando(server, "create", "-s", "/probe")[0] == 10)
-        column(t, server, on_a_full_server)
+def test_many_changes(t, server):
+    before = received(server)
+    t.eq(subprocess.check_output([CYCLE, server.hosts, "many-changes", "/changes"]), b"OK\n", "their results")
+    t.ok(received(server) - before < 300 * 6, "a change takes a few requests")
+    t.eq(pando(server, "config", "get", "--root", "/changes", "a"), (0, "299\n"), "the last one prevails")
 
 
-def with_full_memory(t):
-    t.only_pandod("ZooKeeper stops")
-    with t.server({"memoryBudgetBytes": "64M"}) as server, server.client() as client:
-        expect(t, pando(server, "create", "-p", "/made/it"), 0)
-        bulk.exhaust(client)
-        column(t, server, on_a_full_server)
+def test_with_roles(t):
+    t.only_pandod("ZooKeeper has no roles")
+    with t.server(roles.SETTINGS) as server:
+        roles.confine_ann(t, server.hosts)
+        roles.run_as(t, server.hosts, "create /t/app")
+        column(t, server, confined_by_a_role)
 
 
 CONTROLLED = (missing_parents, a_chroot, a_path_made_by_hand, deleted_between_uses, unrelated_nodes_beside_it,
@@ -234,40 +246,24 @@ def column(t, server, misfortune):
                 misfortune(Cell(t, server, admin, form, recipe))
 
 
-def many_adds(t, server):
-    def run(clients):
-        path, before = "/adds%d" % clients, received(server)
-        adders = [subprocess.Popen([t.options.cycle, server.hosts, "many-adds", path], stdout=subprocess.PIPE)
-                  for _ in range(clients)]
-        t.eq({adder.communicate(timeout=PATIENCE)[0] for adder in adders}, {b"OK\n"}, "their results")
-        with server.client() as c:
-            t.eq(int(c.must("get", path)[0]), 300 * clients, "the sum")
-        return (received(server) - before) / (300 * clients)
-
-    t.ok(run(1) < 2.1, "one client takes two requests for an add")
-    t.ok(run(10) < 8, "ten clients take few more")
+def test_with_full_memory(t):
+    t.only_pandod("ZooKeeper stops")
+    with t.server({"memoryBudgetBytes": "64M"}) as server, server.client() as client:
+        expect(t, pando(server, "create", "-p", "/made/it"), 0)
+        bulk.exhaust(client)
+        column(t, server, on_a_full_server)
 
 
-def many_changes(t, server):
-    before = received(server)
-    t.eq(subprocess.check_output([t.options.cycle, server.hosts, "many-changes", "/changes"]), b"OK\n", "their results")
-    t.ok(received(server) - before < 300 * 6, "a change takes a few requests")
-    t.eq(pando(server, "config", "get", "--root", "/changes", "a"), (0, "299\n"), "the last one prevails")
+def test_with_a_full_disk(t):
+    t.only_pandod("ZooKeeper stops")
+    settings = {"diskReserveBytes": "64M", "logSegmentBytes": "8M"}
+    with disks.small_disk(300) as folder, t.server(settings, folder=folder) as server:
+        expect(t, pando(server, "create", "-p", "/made/it"), 0)
+        disks.take_room(folder, 32 << 20)
+        until("the refusal", lambda: pando(server, "create", "-s", "/probe")[0] == 10)
+        column(t, server, on_a_full_server)
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("cycle"))
-    runner = pandotest.Runner(options, server_class)
-    with runner.server({"enforceQuota": "true", "maxClientCnxns": 0}) as server:
-        for misfortune in CONTROLLED + OTHERS:
-            runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
-        runner.run("many adds", many_adds, server)
-        runner.run("many changes", many_changes, server)
-    runner.run("roles", with_roles)
-    runner.run("full memory", with_full_memory)
-    runner.run("a full disk", with_a_full_disk)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("misfortune", CONTROLLED + OTHERS)
+def test_every_recipe(t, server, misfortune):
+    column(t, server, misfortune)

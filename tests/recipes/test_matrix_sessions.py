@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""test_matrix_sessions.py CYCLE: every recipe, in C and in the shell, against every misfortune of its session.
+"""Every recipe, in C and in the shell, against every misfortune of its session.
 
 A relay counts the requests of one cycle, and lets the misfortune strike at each of them in turn. The result must be
 one that the misfortune allows, the tree must agree with it, and the next cycle must succeed.
@@ -8,21 +7,25 @@ one that the misfortune allows, the tree must agree with it, and the next cycle 
 import concurrent.futures
 import contextlib
 import itertools
-import os
 import signal
 import subprocess
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
+from kazoo.exceptions import ConnectionLoss
 
-import pandotest  # noqa: E402
-import proxy  # noqa: E402
-import zkwire  # noqa: E402
-from command import PATIENCE, TOOL, environment, pando  # noqa: E402
-from cycles import IN_C, IN_KAZOO, IN_THE_SHELL, REQUESTS_MAX, kazoo_client, nodes_below  # noqa: E402
-from kazoo.exceptions import ConnectionLoss  # noqa: E402
+import built
+import proxy
+import zkwire
+from command import PATIENCE, TOOL, environment, pando
+from cycles import IN_C, IN_KAZOO, IN_THE_SHELL, REQUESTS_MAX, kazoo_client, nodes_below
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain"),
+    Variant("zookeeper", pytest.mark.interop, zookeeper=True),
+]
+CYCLE = built.target("tests/recipes/recipes_cycle")
 
 STATUSES = {0: "OK", 3: "NO_NODE", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended",
             128 + signal.SIGTERM: "ended", -signal.SIGKILL: "killed", 128 + signal.SIGKILL: "job stopped"}
@@ -162,9 +165,17 @@ def cell(t, server, recipe, lines, misfortune, nth):
         return run.requests >= nth
 
 
-def column(t, server, misfortune):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"maxClientCnxns": 0}) as server:
+        yield server
+
+
+@pytest.mark.parametrize("misfortune", [a_lost_reply, a_lost_request, an_expiry, an_expiry_while_stopped, sigterm,
+                                        a_restart_under_the_same_name, a_deletion_during_use])
+def test_every_recipe(t, server, misfortune):
     def in_c(recipe):
-        return lambda hosts, path: [[t.options.cycle, hosts, recipe, path]]
+        return lambda hosts, path: [[CYCLE, hosts, recipe, path]]
 
     def in_the_shell(recipe):
         return lambda hosts, path: [[TOOL, "-s", hosts, *line.replace("%", path).split()]
@@ -180,7 +191,8 @@ def column(t, server, misfortune):
     t.eq([str(error) for error in errors if error is not None], [], "the rows that failed")
 
 
-def control(t, server, misfortune):
+@pytest.mark.parametrize("misfortune", [a_lost_reply, a_lost_request])
+def test_kazoo_as_the_control(t, server, misfortune):
     """kazoo gets through the same relay, or says that it cannot know. Its counter can add twice."""
     def is_struck(recipe, nth):
         with Run(server, "/cell%d/it" % next(NUMBERS), None, misfortune, nth) as run:
@@ -194,19 +206,3 @@ def control(t, server, misfortune):
 
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         t.ok(all(pool.map(row, IN_KAZOO)), "each recipe was struck")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("cycle"))
-    runner = pandotest.Runner(options, server_class)
-    with runner.server({"maxClientCnxns": 0}) as server:
-        for misfortune in (a_lost_reply, a_lost_request, an_expiry, an_expiry_while_stopped, sigterm,
-                           a_restart_under_the_same_name, a_deletion_during_use):
-            runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
-        for misfortune in a_lost_reply, a_lost_request:
-            runner.run(misfortune.__name__.replace("_", " ") + " of kazoo's", control, server, misfortune)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

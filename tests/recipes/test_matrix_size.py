@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""test_matrix_size.py PARTICIPANT: every recipe, in C, in the shell and with kazoo, among 10 and 100 participants.
+"""Every recipe, in C, in the shell and with kazoo, among 10 and 100 participants.
 
 They all wait for something, which then happens. A relay counts their requests and the notifications that they get, and
 they count their callbacks, or in the shell their jobs. A participant's share must not grow with their number.
@@ -8,18 +7,23 @@ they count their callbacks, or in the shell their jobs. A participant's share mu
 import concurrent.futures
 import contextlib
 import itertools
-import os
 import subprocess
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import proxy  # noqa: E402
-from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
-from cycles import IN_C, IN_KAZOO, kazoo_client  # noqa: E402
+import built
+import pandotest
+import proxy
+from command import PATIENCE, TOOL, environment, expect, pando
+from cycles import IN_C, IN_KAZOO, kazoo_client
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan),
+    Variant("zookeeper", pytest.mark.interop, zookeeper=True),
+]
+PARTICIPANT = built.target("tests/recipes/recipes_participant")
 
 SIZES = 10, 100
 REQUESTS_MAX, NOTIFICATIONS_MAX = 60, 20  # on average; kazoo's queue, which wakes all consumers, is beyond the second
@@ -111,7 +115,7 @@ def cell(t, server, form, recipe, size):
 
     def words(number):
         if form == "C":
-            return [t.options.participant, relay.hosts, recipe, path, str(size)]
+            return [PARTICIPANT, relay.hosts, recipe, path, str(size)]
         line = IN_THE_SHELL[recipe].replace("%", path).replace("SIZE", str(size)).replace("NUMBER", str(number))
         return [TOOL, "-s", relay.hosts, "--session", "40s", *line.split()]
 
@@ -136,7 +140,14 @@ def cell(t, server, form, recipe, size):
     return relay.requests / size, relay.notifications / size
 
 
-def row(t, server, recipe):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"maxClientCnxns": 0}) as server:
+        yield server
+
+
+@pytest.mark.parametrize("recipe", IN_C)
+def test_recipe(t, server, recipe):
     # ZooKeeper cannot list a part of a queue, so all consumers go for the same items.
     is_bounded = not (t.real and recipe == "queue")
     for size in SIZES:
@@ -149,16 +160,3 @@ def row(t, server, recipe):
             t.ok(not is_bounded or requests <= most and notifications <= NOTIFICATIONS_MAX, name)
             if form == "C" and control and not is_race:
                 t.ok(requests <= 3 * control + 5, f"{name}; kazoo takes {control}")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("participant"))
-    runner = pandotest.Runner(options, server_class)
-    with runner.server({"maxClientCnxns": 0}) as server:
-        for recipe in IN_C:
-            runner.run(recipe, row, server, recipe)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,16 @@
-#!/usr/bin/env python3
-"""test_requests.py MEMBER: what a cache asks the server, counted there. It reads nothing again when the connection is
+"""What a cache asks the server, counted there. It reads nothing again when the connection is
 back."""
 
-import os
 import re
-import sys
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
-from programs import PATIENCE, Member  # noqa: E402
+import built
+from command import expect, pando
+from programs import PATIENCE, Member
+
+pytestmark = pytest.mark.no_asan
+PROGRAM = built.target("tests/recipes/recipes_member")
 
 NODES = 500
 
@@ -21,7 +19,13 @@ def requests(server):
     return int(re.search(r"Received: (\d+)", server.word("srvr"))[1])
 
 
-def cache(t, program):
+@pytest.fixture
+def program():
+    return PROGRAM
+
+
+def test_cache(t, program):
+    """A cache reads nothing again."""
     with t.server() as server:
         with server.client() as c:
             for path in ["/recipe", "/recipe/cache"] + ["/recipe/cache/%d" % i for i in range(NODES)]:
@@ -41,7 +45,8 @@ def cache(t, program):
             member.kill()
 
 
-def new_lock(t):
+def test_new_lock(t):
+    """A lock on a new key takes two entries."""
     def cost(path):
         before = requests(server), c.call("sync", "/").zxid
         expect(t, pando(server, "lock", path, "--", "true"), 0)
@@ -50,15 +55,3 @@ def new_lock(t):
         new, again = cost("/keys/new"), cost("/keys/new")
         t.eq(new, again, "requests and entries, whether or not the directory exists")
         t.eq(new[1], 4, "the session's two entries, and the lock's two")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
-    runner = pandotest.Runner(options, server_class)
-    runner.run("a cache reads nothing again", cache, options.program)
-    runner.run("a lock on a new key takes two entries", new_lock)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,25 +1,22 @@
-#!/usr/bin/env python3
-"""test_takeover.py SCHEDULER: sessions with a grace period, on real sockets. Every session has a timeout of an hour, so
+"""Sessions with a grace period, on real sockets. Every session has a timeout of an hour, so
 whatever ends while the test waits has ended by its grace period."""
 
 import os
 import signal
 import socket
 import struct
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "lib/python"), os.path.join(HERE, "..", "proc/zookeeper")]
+import pytest
 
-from behaviour.once import Once  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-import pandotest  # noqa: E402
-from pandotest import Runner, Server, wait_until  # noqa: E402
-import pki  # noqa: E402
-import zkwire  # noqa: E402
-from programs import PATIENCE, Program, runs  # noqa: E402
+import built
+import pandotest
+import pki
+import zkwire
+from behaviour.once import Once
+from ensemble import Ensemble
+from pandotest import Checks, Server, wait_until
+from programs import PATIENCE, Program, runs
 
 HOUR = {"minSessionTimeout": 3600000, "maxSessionTimeout": 3600000}
 PING, PING_XID = 11, -2
@@ -32,7 +29,7 @@ def wait_for_runs(program: Program) -> None:
     wait_until(lambda: len(runs(program)) > seen + 1, "more runs", PATIENCE)
 
 
-def kill_and_take_over(t: Runner, victim: Program, standby: Program) -> None:
+def kill_and_take_over(t: Checks, victim: Program, standby: Program) -> None:
     victim.process.kill()
     victim.end()
     wait_for_runs(standby)
@@ -53,7 +50,13 @@ def reset_and_wait_for_expiry(server: Server, grace_ms: int) -> None:
         wait_until(lambda: observer.err("exists", "/reset") == zkwire.NONODE, "the expiry", PATIENCE)
 
 
-def killed_at_a_follower(t: Runner, scheduler: str) -> None:
+@pytest.fixture
+def scheduler():
+    return built.SCHEDULER
+
+
+def test_killed_at_a_follower(t: Checks, scheduler: str) -> None:
+    """A leader that is killed at a follower is replaced."""
     with Ensemble(t.server_class, settings=HOUR) as ensemble:
         follower = ensemble.others(ensemble.wait_leader())[0]
         with Program(scheduler, follower.hosts, "ann") as ann:
@@ -64,7 +67,8 @@ def killed_at_a_follower(t: Runner, scheduler: str) -> None:
         wait_until(lambda: "must reconnect within its grace period" in follower.stderr(), "a line in the log")
 
 
-def killed_with_tls(t: Runner, scheduler: str) -> None:
+def test_killed_with_tls(t: Checks, scheduler: str) -> None:
+    """So is one that uses TLS."""
     with tempfile.TemporaryDirectory(prefix="pando-takeover-") as directory:
         ca, port = pki.CA(directory), pandotest.free_port()
         member = ca.member("zk")
@@ -76,7 +80,8 @@ def killed_with_tls(t: Runner, scheduler: str) -> None:
                 kill_and_take_over(t, ann, bob)
 
 
-def paused(t: Runner, scheduler: str) -> None:
+def test_paused(t: Checks, scheduler: str) -> None:
+    """One that is paused keeps its session, and steps down when it resumes."""
     with t.server(HOUR) as server, Program(scheduler, server.hosts, "ann") as ann, server.client() as observer:
         wait_for_runs(ann)
         ann.process.send_signal(signal.SIGSTOP)
@@ -91,7 +96,8 @@ def paused(t: Runner, scheduler: str) -> None:
             wait_for_runs(ann)
 
 
-def before_a_required_login(t: Runner) -> None:
+def test_before_a_required_login(t: Checks) -> None:
+    """Pings may precede a required login for a while."""
     settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest", "minSessionTimeout": 600,
                 "maxSessionTimeout": HOUR["maxSessionTimeout"]}
     with t.server(settings) as server:
@@ -116,17 +122,3 @@ def before_a_required_login(t: Runner) -> None:
             t.eq(again.session.id, stranger.session.id, "the grace period counts only after a login")
         with Once(server.address, timeout=3000) as client:
             wait_until(lambda: set_grace(client, 1000) != zkwire.OK, "such pings to be refused too", pause=0.1)
-
-
-def main() -> None:
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("scheduler"))
-    runner = Runner(options, server_class)
-    runner.run("a leader that is killed at a follower is replaced", killed_at_a_follower, options.scheduler)
-    runner.run("so is one that uses TLS", killed_with_tls, options.scheduler)
-    runner.run("one that is paused keeps its session, and steps down when it resumes", paused, options.scheduler)
-    runner.run("pings may precede a required login for a while", before_a_required_login)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

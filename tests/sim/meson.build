@@ -63,7 +63,7 @@ sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_script
 test('sim table', sim_table_exe, suite: 'slow', timeout: 900, priority: 1)
 
 # Under ASan, tools/test --long runs the first 10 of these and compares them with the plain build's.
-test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: ['big', 'slow'], timeout: 900)
+test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: ['no_asan', 'slow'], timeout: 900)
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
     'rejected-member', 'replaced-member', 'stalled-holder', 'paused-waiter', 'stalled-links', 'failed-snapshot',
     'renewal-in-stall', 'renewal-at-old-leader', 'renewal-at-new-leader', 'renewal-after-revocation',
@@ -71,35 +71,35 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
     'bad-disks', 'hung-followers', 'hung-state-files', 'saturated-disks', 'all-stall', 'small-member', 'reconfigs',
     'shorter-timeout', 'late-handshake', 'missed-move', 'handshakes',
     'resynced-holder', 'deaf-former-member', 'lost-answers', 'late-restart', 'rebooted-host', 'orderly-restart']
-  test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
+  test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'no_asan', timeout: 300)
 endforeach
 # A follower stalls in the middle of a snapshot, and the log moves on.
-test('sim outdated snapshot', sim_exe, args: ['--seed', '900000571', '--count', '1'], suite: 'big', timeout: 300)
-test('sim outdated large snapshot', sim_exe, args: ['--seed', '700001229', '--count', '1'], suite: 'big',
+test('sim outdated snapshot', sim_exe, args: ['--seed', '900000571', '--count', '1'], suite: 'no_asan', timeout: 300)
+test('sim outdated large snapshot', sim_exe, args: ['--seed', '700001229', '--count', '1'], suite: 'no_asan',
   timeout: 300)
 # Found by a request that met libpando's limit of 20 connections. Other changes can send this seed down another path.
-test('sim many connections', sim_exe, args: ['--seed', '800002774', '--count', '1'], suite: 'big', timeout: 300)
+test('sim many connections', sim_exe, args: ['--seed', '800002774', '--count', '1'], suite: 'no_asan', timeout: 300)
 # An entry of an old term is committed, although a later leader has made another at its index.
-test('sim outlived entry', sim_exe, args: ['--seed', '410000689', '--count', '1'], suite: 'big', timeout: 300)
+test('sim outlived entry', sim_exe, args: ['--seed', '410000689', '--count', '1'], suite: 'no_asan', timeout: 300)
 # The leader cannot commit, and a member that is behind claims overdue sessions.
-test('sim claims in a stall', sim_exe, args: ['--seed', '410001876', '--count', '1'], suite: 'big', timeout: 300)
+test('sim claims in a stall', sim_exe, args: ['--seed', '410001876', '--count', '1'], suite: 'no_asan', timeout: 300)
 # A contender looks for its own node among more than 64.
 foreach seed : ['410001870', '410001950']
-  test('sim short search ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'big', timeout: 300)
+  test('sim short search ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'no_asan', timeout: 300)
 endforeach
 # A read of the state file's size fails, and its member then leads and sends a snapshot.
-test('sim unknown size', sim_exe, args: ['--seed', '410003499', '--count', '1'], suite: 'big', timeout: 300)
+test('sim unknown size', sim_exe, args: ['--seed', '410003499', '--count', '1'], suite: 'no_asan', timeout: 300)
 # A lock's only contender would write more than a narrow link carries.
 foreach seed : ['410004162', '410006803']
-  test('sim lone holder ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'big', timeout: 300)
+  test('sim lone holder ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'no_asan', timeout: 300)
 endforeach
 # A key leaves its lease between two slices of the lease's listing.
-test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'], suite: 'big', timeout: 300)
+test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'], suite: 'no_asan', timeout: 300)
 # A clogged link swallows the first chunk of a snapshot.
-test('sim swallowed chunk', sim_exe, args: ['--seed', '410017295', '--count', '1'], suite: 'big', timeout: 300)
-test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
+test('sim swallowed chunk', sim_exe, args: ['--seed', '410017295', '--count', '1'], suite: 'no_asan', timeout: 300)
+test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'no_asan',
   timeout: 300)
-test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',
+test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'no_asan',
   timeout: 300)
 
 # Runs that nobody has seen yet: .ci/run has 100 beside its other tests, and the gate 15 minutes of them.
@@ -112,7 +112,7 @@ if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_opt
   test('sim fresh long runs', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
   defects_args = ['--source', meson.project_source_root(), '--build', meson.project_build_root()]
   defects_libs = [sim_raft_exe]
-  test('sim defects fit', python, args: files('proofs.py') + defects_args + ['fit'], suite: 'tidy', timeout: 120)
+  test('sim defects fit', python, args: files('proofs.py') + defects_args + ['fit'], suite: 'no_asan', timeout: 120)
   test('sim raft defects', python, args: files('defects.py') + defects_args + ['--quick'], depends: defects_libs,
     suite: ['long'], timeout: 1800)
   test('sim quick defects', python, args: files('proofs.py') + defects_args + ['invariants', '--quick'],

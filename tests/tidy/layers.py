@@ -295,10 +295,6 @@ UNCOMMENTED = {
     "daemon/disk/store/log/store_log_int.h": {"store_log_id_zero"},
 }
 
-# Options of test scripts that add no case, so that no tier needs to give them.
-MANUAL_OPTIONS = {"--archive", "--buildtype", "--flushed", "--kazoo", "--no-etcd", "--no-sasl", "--record", "--rewrite",
-                  "--screenshots", "--seconds", "--seed"}
-
 # Words of architecture.md's vocabulary that have no ordinary technical meaning, and what a new name has in their place.
 PRIVATE_WORDS = {
     "anew": "again, reinitialise",

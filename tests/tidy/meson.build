@@ -20,12 +20,4 @@ if is_plain and with_etcd and with_sasl and zookeeper_mt_dep.found() and get_opt
   tidy_args += '--tiers'
 endif
 test('tidy', python, args: [files('tidy.py')] + tidy_args, depends: tidy_libs + [pandod_exe],
-  suite: 'tidy', timeout: 120)
-
-test('runner-selftest', python, args: files('test_runner.py'), suite: 'tidy')
-test('results-selftest', python, args: files('test_results.py'), suite: ['long', 'tidy'], timeout: 120)
-test('lint-selftest', python, args: files('test_lint.py'), suite: ['long', 'tidy'], timeout: 300)
-
-# The flags of tools/hardening, as they come out in what is installed.
-test('hardening', python, suite: 'tidy',
-  args: [files('test_hardening.py'), fortify ? ['--fortified'] : [], pandod_exe, pando_exe, client_lib, recipes_lib])
+  suite: 'no_asan', timeout: 120)

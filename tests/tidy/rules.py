@@ -1,6 +1,5 @@
 """The rules of the tidy test that look at one file, or at a program's answer. Each yields findings
 (path, line, rule, what is wrong and what to do); none of them reads a file that it was not given."""
-import ast
 import re
 import shlex
 
@@ -153,7 +152,7 @@ def left_over(path, text):
 # What only one module of tests/lib may do: the pattern, the module, and what everything else does instead.
 RIG = [
     (r"^\s*(from|import) test_\w+", None, "a test file is not a library; move what is shared to tests/lib"),
-    (r"^\s*def pando\(|[\[(]\"PANDO_TOOL\"", "command", "use pando(), Tool or TOOL of tests/lib/python/command.py"),
+    (r"^\s*def pando\(", "command", "use pando(), Tool or TOOL of tests/lib/python/command.py"),
     (r"\bHTTPS?Connection\(|\burlopen\(", "web", "use Port of tests/lib/python/web.py"),
     (r"\[\"java\",", "jvm", "use command() of tests/lib/python/jvm.py"),
 ]
@@ -166,20 +165,10 @@ def one_rig(path, text):
                 yield path, line_of(text, m.end()), "one rig", remedy
 
 
-def in_a_tier(path, text, commands):
-    """commands: the words of each test that a tier runs, with a program's sources in its place."""
-    if not re.fullmatch(r"tests/.*/test_\w+\.(c|py|sh)", path):
-        return
-    words = {word for command in commands if path in command for word in command}
-    if not words:
+def in_a_tier(path, commands):
+    """commands: the words of each of meson's tests, with a program's sources in its place. pytest finds its own."""
+    if re.fullmatch(r"tests/.*/test_\w+\.(c|sh)", path) and not any(path in command for command in commands):
         yield path, 1, "tier", "no tier runs it; add it to a meson.build"
-    elif path.endswith(".py"):
-        for call in ast.walk(ast.parse(text)):
-            if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "add_argument":
-                option = getattr(call.args[0], "value", "")
-                has_default = any(keyword.arg == "default" for keyword in call.keywords)
-                if option.startswith("--") and not has_default and option not in words | layers.MANUAL_OPTIONS:
-                    yield path, call.lineno, "tier", "no tier gives %s; add a test, or see MANUAL_OPTIONS" % option
 
 
 def selections(path, text, tests):

@@ -1,14 +1,18 @@
-#!/usr/bin/env python3
-"""test_hardening.py [--fortified] FILE...: the built programs and libraries are hardened."""
+"""The built programs and libraries have the flags of tools/hardening."""
 
-import argparse
 import os
 import re
 import subprocess
-import sys
+
+import pytest
+
+import built
+
+pytestmark = pytest.mark.no_asan
+FILES = [built.PANDOD, built.TOOL, built.library("libclient", "pando"), built.library("recipes", "pando-recipes")]
 
 
-def missing(path, options):
+def missing(path, is_fortified):
     """The protections that the file lacks."""
     def readelf(*what):
         return subprocess.run(["readelf", "-W", *what, path], capture_output=True, text=True,
@@ -22,7 +26,7 @@ def missing(path, options):
         "a stack that is not executable": r"GNU_STACK.* RW  ",
         "the stack protector": r"__stack_chk_fail",
     }
-    if options.fortified and "GLIBC_" in elf:
+    if is_fortified and "GLIBC_" in elf:
         wanted["fortified calls"] = r"\b__\w+_chk\b"
     yield from (name for name, pattern in wanted.items() if not re.search(pattern, elf))
     # The linker drops CET's note unless the C library's start files have it too, so look for the instruction.
@@ -31,15 +35,7 @@ def missing(path, options):
             yield "endbr64 at the entries of functions"
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fortified", action="store_true")
-    parser.add_argument("files", nargs="+")
-    options = parser.parse_args()
-    findings = ["%s lacks %s" % (path, name) for path in options.files for name in missing(path, options)]
-    print("\n".join(findings + ["%d files" % len(options.files)]))
-    return 1 if findings else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("path", FILES, ids=["pandod", "pando", "libpando", "libpando-recipes"])
+def test_is_hardened(path):
+    is_fortified = built.option("optimization") not in ("0", "plain") and built.features()["no sanitizer"]
+    assert list(missing(path, is_fortified)) == []

@@ -1,14 +1,16 @@
-#!/usr/bin/env python3
 """tools/lint in a small source tree of its own: each checker can fail, and only the list exempts a file."""
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
+import pytest
+
+pytestmark = pytest.mark.long
+
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-CHECKERS = ["clang-format", "clang-tidy", "flake8", "mypy", "shellcheck", "eslint"]
+CHECKERS = ["clang-format", "clang-tidy", "ruff", "mypy", "shellcheck", "eslint"]
 
 CLEAN = {
     "meson.build": "project('sample', 'c')\nexecutable('main', 'daemon/main.c')\n",
@@ -22,7 +24,7 @@ CLEAN = {
 FAULTY = {
     "clang-format": ("tests/layout.c", "int  answer = 42;\n", "clang-format-violations"),
     "clang-tidy": ("daemon/null.h", "int get(void)\n{\n\tint *p = 0;\n\treturn *p;\n}\n", "NullDereference"),
-    "flake8": ("tests/unused.py", "import os\n", "F401"),
+    "ruff": ("tests/unused.py", "import os\n", "F401"),
     "mypy": ("tools/untyped", "#!/usr/bin/env python3\ndef twice(n):\n    return 2 * n\n", "no-untyped-def"),
     "shellcheck": ("tests/unquoted", "#!/bin/sh\nls $1\n", "SC2086"),
     "eslint": ("daemon/typo.js", "documnet.title = 'pando';\n", "no-undef"),
@@ -36,7 +38,8 @@ class Lint(unittest.TestCase):
         cls.addClassCleanup(shutil.rmtree, cls.root)
         for path, text in CLEAN.items():
             cls.write(path, text)
-        for path in (".clang-format", ".clang-tidy", ".flake8", "tools/lint", "tools/lib.sh"):
+        for path in (".clang-format", ".clang-tidy", "pyproject.toml", ".python-version", "tools/python.sh",
+                     "tools/lint", "tools/lib.sh"):
             shutil.copy(os.path.join(ROOT, path), os.path.join(cls.root, path))
         shutil.copytree(os.path.join(ROOT, "tools/eslint"), os.path.join(cls.root, "tools/eslint"))
         for path, text, _ in FAULTY.values():
@@ -70,7 +73,7 @@ class Lint(unittest.TestCase):
 
     def test_exempt_files_are_skipped(self):
         status, output = self.lint(exempt=[path for path, _, _ in FAULTY.values()])
-        self.assertEqual((status, output), (0, "lint: no findings in 1 C, 2 Python, 2 shell and 2 JavaScript files\n"))
+        self.assertEqual((status, output), (0, "lint: no findings in 1 C, 2 Python, 3 shell and 2 JavaScript files\n"))
 
     def test_a_stale_exemption_fails(self):
         status, output = self.lint(exempt=["daemon/gone.c", *CLEAN, *(path for path, _, _ in FAULTY.values())])
@@ -81,12 +84,3 @@ class Lint(unittest.TestCase):
         self.assertEqual(self.lint("unused.py", cwd="tests", exempt=["tests/unused.py"])[0], 0)
         self.assertIn("F401", self.lint("unused.py", cwd="tests")[1])
         self.assertIn("no such file", self.lint("unused.py")[1])
-
-
-if __name__ == "__main__":
-    missing = [name for name in [*CHECKERS[:-1], "npm"] if shutil.which(name) is None]
-    if missing:
-        sys.path.insert(0, os.path.join(ROOT, "tests", "lib/python"))
-        import pandotest
-        pandotest.skip("not installed: " + ", ".join(missing))
-    unittest.main()

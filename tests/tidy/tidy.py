@@ -14,7 +14,6 @@ import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 sys.path.append(os.path.join(sys.path[0], "../../man"))
 
 import layers  # noqa: E402
@@ -178,10 +177,10 @@ def check_tiers(root, build, texts):
     commands = [[os.path.relpath(word, root) if os.path.isabs(word) else word
                  for word in programs.get(test["cmd"][0], test["cmd"])]
                 for test in tests]
-    for path, text in texts.items():
-        yield from rules.in_a_tier(path, text, commands)
-    for path in ".ci/run", "tools/release_tests.sh":
-        yield from rules.selections(path, texts[path], {test["name"] for test in tests})
+    for path in texts:
+        yield from rules.in_a_tier(path, commands)
+    gate = "tools/release_tests.sh"
+    yield from rules.selections(gate, texts[gate], {test["name"] for test in tests})
 
 
 def arguments():

@@ -1,8 +1,6 @@
-#!/usr/bin/env python3
 """The generator: what it makes of sample.def, and what it says of descriptions that are wrong.
 
-    test_gen.py             compares with sample_gen.*.expected, shows the difference
-    test_gen.py --rewrite   accepts what the generator makes now, showing the difference too
+It compares with sample_gen.*.expected, and shows the difference. --record all accepts what the generator makes now.
 """
 
 import difflib
@@ -13,11 +11,12 @@ import sys
 import tempfile
 import unittest
 
+import pytest
+
+import gen
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 SCHEMA = os.path.join(HERE, '..', '..', '..', 'schema')
-sys.dont_write_bytecode = True
-sys.path.insert(0, SCHEMA)
-import gen  # noqa: E402
 
 GOLDEN = ('sample_gen.h', 'sample_gen.c')
 
@@ -101,7 +100,7 @@ class Generator(unittest.TestCase):
         for name in GOLDEN:
             changes = difference(name, files[name])
             if changes:
-                self.fail('the generator\'s output has changed; if that is meant, run %s --rewrite\n%s'
+                self.fail('the generator\'s output has changed; if that is meant, run pytest %s --record all\n%s'
                           % (os.path.basename(__file__), changes))
 
     def test_lines_are_short(self):
@@ -149,17 +148,12 @@ class Generator(unittest.TestCase):
             db.close()
 
 
-def rewrite():
+@pytest.mark.when(is_recording=True)
+def test_record():
     for name, text in made().items():
         if name not in GOLDEN:
             continue
         sys.stdout.write(difference(name, text))
         with open(os.path.join(HERE, name + '.expected'), 'w', encoding='utf-8') as f:
             f.write(text)
-
-
-if __name__ == '__main__':
-    if sys.argv[1:] == ['--rewrite']:
-        rewrite()
-    else:
-        unittest.main()
+        assert not difference(name, text)

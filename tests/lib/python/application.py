@@ -1,7 +1,7 @@
 """The drill of a real deployment: it runs under load on three members, and must lose no acknowledged write.
 
-A test subclasses Application, and calls main(). Applications and members keep their default timeouts. --site says
-where the application runs:
+A test subclasses Application, and gives it to drilled(). Applications and members keep their default timeouts. The
+option `site` says where the application runs:
 
     upgrade   on the last release, which is upgraded; then pando's leader is killed, and then the application's own
     move      on ZooKeeper, as the control, through the same faults; then it moves to pando while it runs
@@ -193,13 +193,6 @@ class Load(contextlib.AbstractContextManager):
         print("# all %d acknowledged writes of %d are there" % (len(written), max(written) + 1), flush=True)
 
 
-def enter_network():
-    """In it, programs can keep their usual ports, and reach nothing else."""
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-
-
 @contextlib.contextmanager
 def on_last_release(settings=None):
     release = releases.build(releases.LAST) or pandotest.skip("the last release needs the git history")
@@ -244,24 +237,28 @@ class Members(drill.Servers):
     protocols = ("zookeeper",)
 
 
-def main(kind):
-    def its_own_failover(t, site):
-        app.fail_over()
+def its_own_failover(t, site):
+    site.app.fail_over()
 
-    faults = {"upgrade": [drill.a_rolling_upgrade, drill.a_killed_leader, its_own_failover],
-              "move": [drill.a_rolling_restart, drill.a_killed_leader, its_own_failover, drill.a_move_from_zookeeper],
-              "team": [drill.a_killed_leader]}
-    t = pandotest.Runner(*pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--site", choices=faults, default="upgrade")))
+
+FAULTS = {"upgrade": [drill.a_rolling_upgrade, drill.a_killed_leader, its_own_failover],
+          "move": [drill.a_rolling_restart, drill.a_killed_leader, its_own_failover, drill.a_move_from_zookeeper],
+          "team": [drill.a_killed_leader]}
+
+
+def faults(options):
+    """For parametrize_by."""
+    return {fault.__name__: fault for fault in [drill.no_fault, *FAULTS[options.site]]}
+
+
+def drilled(t, kind):
+    """The body of a fixture: the Drill of an application of that class, under load."""
     home = registries.fetch(kind.name) if kind.name in registries.PROGRAMS else None
-    enter_network()
-
+    ensemble.must_enter()
     with contextlib.ExitStack() as stack, kind(home) as app:
         app.root = "/" + app.name
         app.site = (_start_team if t.options.site == "team" else _start_open)(t, stack, app)
+        app.site.app = app
         app.start()
         with Load(app) as load:
-            drill.run(t, app.site, {app.name: load.check}, [drill.no_fault, *faults[t.options.site]])
-        if t.failed_tests:
-            t.finish()  # from in here, it shows what each program said last
-    t.finish()
+            yield drill.Drill(app.site, {app.name: load.check})

@@ -90,9 +90,6 @@ def install(packages=PACKAGES):
 if __name__ == "__main__":
     if sys.argv[1:2] == ["--install"]:
         install(sys.argv[2:])
-    elif len(sys.argv) > 2:
-        prefer(sys.argv[1])
-        os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
     elif len(sys.argv) > 1:
         print(directory(sys.argv[1]))
     else:

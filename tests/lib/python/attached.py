@@ -551,15 +551,3 @@ def deployed(t, hosts=3, settings=(), certificate=False, **target):
                   "etcd": ",".join(host.host + ":2379" for host in voters), **login, **target}
         with Applications(Target(**target)) as applications:
             yield d, applications
-
-
-def run_in_turn(t, tests, **options):
-    """Each test is its name, a function of (t, Deployment, Applications), and further arguments. They share an ensemble
-    from deployed() until one fails."""
-    tests = [test for test in tests if (t.options.only or "") in test[0]]
-    while tests:
-        failed = t.failed_tests
-        with deployed(t, **options) as (d, apps):
-            while tests and t.failed_tests == failed:
-                name, test, *more = tests.pop(0)
-                t.run(name, test, d, apps, *more)

@@ -5,9 +5,9 @@ import json
 import os
 import subprocess
 
-import pandotest
+import built
 
-TOOL = os.path.abspath(os.environ.get("PANDO_TOOL") or os.path.join(pandotest.ROOT, "build", "tools", "pando"))
+TOOL = built.TOOL
 PATIENCE = 300
 INTERRUPTED, NO_SERVER, DEGRADED = 130, 8, 11
 AHEAD = {"initialZxid": 1 << 40}  # for a destination, so that a copy into it lowers no fencing token

@@ -21,10 +21,6 @@ from programs import Service
 PATIENCE = 120
 
 
-def add_option(parser):
-    parser.add_argument("--consul", action="store_true", help="run against a real Consul instead")
-
-
 def program():
     return apps.directory("consul") / "bin" / "consul"
 

@@ -4,8 +4,9 @@ stands for the path."""
 import contextlib
 import logging
 
-from command import PATIENCE
 from kazoo.client import KazooClient
+
+from command import PATIENCE
 
 logging.getLogger("kazoo").setLevel(logging.ERROR)
 

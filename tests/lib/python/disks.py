@@ -5,6 +5,7 @@ import os
 import subprocess
 import tempfile
 
+import built
 import pandotest
 from pandotest import free_port
 
@@ -49,16 +50,12 @@ def spawn(s, env):
         raise RuntimeError("the server does not start: %s" % s.output.text())
 
 
-def add_option(parser):
-    parser.add_argument("--module", default=os.environ.get("PANDO_FAULTY_DISK"), help="the built faulty_disk.so")
-
-
 class Faults:
     """Controls faulty_disk.c in the processes that are started with `env`."""
 
     def __init__(self, t, folder):
         self.control = os.path.join(folder, "faults")
-        self.env = dict(os.environ, LD_PRELOAD=t.options.module, PANDO_FAULTS=self.control)
+        self.env = dict(os.environ, LD_PRELOAD=built.FAULTY_DISK, PANDO_FAULTS=self.control)
         self.env["ASAN_OPTIONS"] = self.env.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
 
     def prefix(self):

@@ -1,10 +1,11 @@
 """One drill for every real client: faults that an operator expects it to survive, after each of which it must work.
 
-    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
     with drill.start(t) as site:                 pando with all its ports, or the real server as the control
         if site.speaks("etcd"):
             ...                                  start a client on site.cluster.endpoints
-        drill.run(t, site, {"my client": check})
+        yield drill.Drill(site, {"my client": check})
+
+That is a fixture, and the test calls its `survive` with each of FAULTS.
 
 The faults are a rolling restart, a wiped member, a follower whose disk hangs, and 20 seconds without a quorum.
 tests/interop/test_drill.py drills the attached applications and the other libraries and shells, and tests/apps the
@@ -37,13 +38,6 @@ from pandotest import Pandod, wait_until
 
 PATIENCE = 120
 HANG_S = 6  # pando sends the member's clients away after 4
-
-
-def add_options(parser):
-    """With --etcd, --consul and --module."""
-    for module in etcd_cluster, consul_cluster, disks:
-        module.add_option(parser)
-    parser.add_argument("--outage", type=float, default=20, metavar="SECONDS", help="without a quorum")
 
 
 def persist(call, what):
@@ -277,18 +271,18 @@ def no_quorum(t, site):
 FAULTS = no_fault, a_rolling_restart, a_wiped_member, a_follower_whose_disk_hangs, no_quorum
 
 
-def _step(t, site, fault, checks):
-    fault(t, site)
-    with concurrent.futures.ThreadPoolExecutor(max(len(checks), 1)) as pool:
-        outcomes = {name: pool.submit(check, fault.__name__.replace("_", "-")) for name, check in checks.items()}
-    t.ok(outcomes, "a client is left")
-    for name, outcome in outcomes.items():
-        if not t.ok(outcome.exception() is None, "%s: %r" % (name, outcome.exception())):
-            del checks[name]
+class Drill:
+    """`checks` are by the names of their clients. One that has failed is left out from then on."""
 
+    def __init__(self, site, checks):
+        self.site, self.checks = site, dict(checks)
 
-def run(t, site, checks, faults=FAULTS):
-    """A test for each fault. checks: by the names of their clients. One that has failed is left out from then on."""
-    left = dict(checks)
-    for fault in faults:
-        t.run("drill of %s: %s" % (type(site).__name__, fault.__name__.replace("_", " ")), _step, site, fault, left)
+    def survive(self, t, fault):
+        fault(t, self.site)
+        word = fault.__name__.replace("_", "-")
+        with concurrent.futures.ThreadPoolExecutor(max(len(self.checks), 1)) as pool:
+            outcomes = {name: pool.submit(check, word) for name, check in self.checks.items()}
+        t.ok(outcomes, "a client is left")
+        for name, outcome in outcomes.items():
+            if not t.ok(outcome.exception() is None, "%s: %r" % (name, outcome.exception())):
+                del self.checks[name]

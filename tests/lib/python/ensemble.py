@@ -39,6 +39,14 @@ def enter():
         uncuttable = str(why)
 
 
+def must_enter():
+    """The same, for good, but skips the case if it is not permitted."""
+    if uncuttable:
+        enter()
+    if uncuttable:
+        pandotest.lacks_privilege(uncuttable)
+
+
 class Member(Server):
     """One server of an ensemble; mixed with the class of a server that is alone."""
 
@@ -151,12 +159,18 @@ class Ensemble:
             self.wait_whole()
 
     def __enter__(self):
+        pandotest.IN_USE.add(self)
         return self
 
-    def __exit__(self, kind, *_):
-        if kind is not None and os.environ.get("PANDO_KEEP"):
+    def note_failure(self):
+        if os.environ.get("PANDO_KEEP"):
             for server in self:
                 server.keep = True
+
+    def __exit__(self, kind, *_):
+        pandotest.IN_USE.discard(self)
+        if kind is not None:
+            self.note_failure()
         self.close()
 
     def __iter__(self):

@@ -12,15 +12,11 @@ import queue
 import socket
 import threading
 
-import pandotest
+import grpc
+
 import web
 import zkwire
-
-try:
-    import grpc
-    from python_etcd3 import auth_pb2, descriptor_pb2, descriptor_pool, json_format, kv_pb2, message_factory, rpc_pb2
-except ImportError:
-    pandotest.skip("etcd's calls need the Python package etcd3")
+from python_etcd3 import auth_pb2, descriptor_pb2, descriptor_pool, json_format, kv_pb2, message_factory, rpc_pb2
 
 ROUTES = {"Range": "kv/range", "Put": "kv/put", "DeleteRange": "kv/deleterange", "Txn": "kv/txn",
           "Compact": "kv/compaction", "LeaseGrant": "lease/grant", "LeaseRevoke": "lease/revoke",

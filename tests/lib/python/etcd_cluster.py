@@ -21,10 +21,6 @@ from pandotest import wait_until
 PATIENCE = 120
 
 
-def add_option(parser):
-    parser.add_argument("--etcd", action="store_true", help="run against Debian's etcd instead")
-
-
 def need(**packages):
     """Skips the test unless each program is installed. The values name their packages."""
     for program, package in packages.items():

@@ -1,14 +1,10 @@
 """Fails a test in which a server exits although the test did not make it, whether or not the test needs it again.
 
 A harness that is the server's parent starts it as a ServerProcess. One that leaves it to a supervisor passes the
-statuses that the supervisor saw to `supervised`. The runner fails the case in which an exit is found, and what is found
-after the last case fails the program."""
+statuses that the supervisor saw to `supervised`. tests/conftest.py fails the case in which an exit is found."""
 
-import atexit
-import os
 import signal
 import subprocess
-import sys
 import threading
 
 import zkwire
@@ -79,11 +75,3 @@ def take():
                 report(f"a server exited unexpectedly, with status {process.returncode}", process.log())
         found, _found[:] = _found[:], []
     return found
-
-
-@atexit.register
-def _fail_program():
-    if found := take():
-        print("\n# ".join(["not ok - after the last case", *found]), flush=True)
-        sys.stderr.flush()
-        os._exit(1)

@@ -4,15 +4,11 @@ import gzip
 import struct
 import types
 
-import pandotest
-import web
+import h2.config
+import h2.connection
+import h2.events
 
-try:
-    import h2.config
-    import h2.connection
-    import h2.events
-except ImportError:
-    pandotest.skip("gRPC on the wire needs the package python3-h2")
+import web
 
 
 def varint(number):

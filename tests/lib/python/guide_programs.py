@@ -1,8 +1,6 @@
 """The programs of docs/use/recipes.md, as a reader would install them on a host."""
 
 import functools
-import importlib.util
-import os
 import pathlib
 import re
 import shlex
@@ -10,15 +8,13 @@ import subprocess
 import sys
 import tempfile
 
+import built
 import command
 import golang
 import jvm
+import pages
 import pandotest
 import pki
-
-sys.path.append(os.path.join(pandotest.ROOT, "tests", "docs"))
-
-import pages  # noqa: E402
 
 GUIDE = "docs/use/recipes.md"
 EXAMPLES = pages.ROOT / "recipes/examples"
@@ -35,8 +31,8 @@ done"""
 
 def need():
     golang.need(EXAMPLES / "leader.go")
-    if jvm.missing("curator", "netty") or not importlib.util.find_spec("kazoo"):
-        pandotest.skip("the guide's programs need the packages libcurator-recipes-java and python3-kazoo")
+    if jvm.missing("curator", "netty"):
+        pandotest.skip("the guide's programs need the package libcurator-recipes-java")
 
 
 @functools.cache
@@ -105,7 +101,7 @@ class Installation:
 
     def scheduler(self, name):
         """Its election is app/scheduler/leader, below the target's root."""
-        words = [os.environ["PANDO_SCHEDULER"], self.target.servers + self.target.root, name]
+        words = [built.SCHEDULER, self.target.servers + self.target.root, name]
         return words, self._environment(UNIT)
 
     def leader(self, language, path):

@@ -12,9 +12,10 @@ import threading
 import urllib.parse
 
 import jsonschema
+import yaml
+
 import pandotest
 import web
-import yaml
 
 SPEC_PATH = os.path.join(pandotest.ROOT, "daemon", "front", "v1", "openapi.yaml")
 with open(SPEC_PATH, encoding="utf-8") as spec_file:

@@ -1,4 +1,4 @@
-"""Kubernetes' control plane for tests, without kubelets. Call isolate() first."""
+"""Kubernetes' control plane for tests, without kubelets. Call ensemble.must_enter() first."""
 
 import json
 import pathlib
@@ -6,23 +6,13 @@ import subprocess
 import tempfile
 
 import apps
-import pandotest
 import pki
 import web
-import wires
 from programs import PATIENCE, Service
 
 PROGRAMS = apps.directory("kubernetes-server") / "bin"
 KUBECTL = apps.directory("kubernetes-client") / "bin" / "kubectl"
 SERVICES = "10.96.0.0/16"
-
-
-def isolate():
-    """Leaves this process and its children no network but a loopback of their own."""
-    try:
-        wires.enter()
-    except wires.NotPermitted as why:
-        pandotest.lacks_privilege("Kubernetes runs only in a network namespace: %s" % why)
 
 
 def configmap(name, value="1"):

@@ -1,4 +1,4 @@
-"""Three members with kubeadm's certificates, after kube.isolate(): pandod as docs/start/etcd.md configures it, or etcd
+"""Three members with kubeadm's certificates, in a private network: pandod as docs/start/etcd.md configures it, or etcd
 3.5 as kubeadm does. Each has one of the guide's addresses, on the loopback interface."""
 
 import contextlib

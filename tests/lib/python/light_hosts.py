@@ -14,6 +14,7 @@ from collections.abc import Iterator
 import command
 import exits
 import pandotest
+import pidfds
 import power_cut
 from deployment import Deployment
 
@@ -213,7 +214,7 @@ class LightHosts(Deployment):
         for host, pid in zip(self, self.pids()):
             if pid:
                 with contextlib.suppress(ProcessLookupError):
-                    parent = os.pidfd_open(os.getsid(int(pid)))
+                    parent = pidfds.of(os.getsid(int(pid)))
                     os.kill(int(pid), how)
                     select.select([parent], [], [])
                     os.close(parent)

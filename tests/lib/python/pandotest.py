@@ -1,11 +1,9 @@
-"""Starting, killing and restarting servers for tests, and a small runner.
+"""Starting, killing and restarting servers for tests, and their checks.
 
-The server under test is pandod, whose path comes from --pandod, from PANDO_PANDOD or from the build
-folder. With --zookeeper the same tests run against Apache ZooKeeper of the Debian packages, which
-is how their expectations are known to be real; jvm.py says how to choose another release.
+The server under test is built.PANDOD. With --zookeeper the same tests run against Apache ZooKeeper of the Debian
+packages, which is how their expectations are known to be real; jvm.py says how to choose another release.
 """
 
-import argparse
 import contextlib
 import functools
 import os
@@ -15,20 +13,19 @@ import socket
 import sqlite3
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 import traceback
 
-import by_hand
+import pytest
+
+import built
 import exits
 import jvm
 import zkwire
 
-SKIP = 77
-ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
-by_hand.complete(ROOT)
+ROOT = str(built.ROOT)
 
 
 _held = []  # sockets that keep the ports given out
@@ -113,7 +110,11 @@ def spawn_server(command, **options):
 
 def stops_in_order():
     """Whether the servers that still run at the end of a test are stopped, and not killed."""
-    return os.environ.get("PANDO_END") == "orderly" or bool(Pandod.path) and sanitized(Pandod.path, (b"__asan_init",))
+    return os.environ.get("PANDO_END") == "orderly" or sanitized(Pandod.path, (b"__asan_init",))
+
+
+# What is inside its `with`. pytest raises no exception in a fixture, so these are told of a failed case.
+IN_USE = set()
 
 
 class Server:
@@ -138,11 +139,16 @@ class Server:
             self.start()
 
     def __enter__(self):
+        IN_USE.add(self)
         return self
 
+    def note_failure(self):
+        self.keep = self.keep or bool(os.environ.get("PANDO_KEEP"))
+
     def __exit__(self, kind, *_):
+        IN_USE.discard(self)
         if kind is not None:
-            self.keep = self.keep or bool(os.environ.get("PANDO_KEEP"))
+            self.note_failure()
             if issubclass(kind, (zkwire.Closed, ConnectionError, TimeoutError)):
                 print("# " + self.last_words().replace("\n", "\n#   "), flush=True)
         self.close()
@@ -269,7 +275,7 @@ class Server:
 
 
 class Pandod(Server):
-    path = None
+    path = built.PANDOD
 
     def command(self):
         out = [self.path, "--data", self.data, "--listen", self.hosts]
@@ -366,83 +372,66 @@ def rot_on_the_way(path):
         f.write(b"\x01")
 
 
-def find_pandod(given=None):
-    """The path of pandod, or None."""
-    for path in (given, os.environ.get("PANDO_PANDOD"),
-                 os.path.join(ROOT, "build", "daemon", "pandod")):
-        if path:
-            return os.path.abspath(path) if os.path.exists(path) else None
-    return None
-
-
 def skip(reason, forbidden_by="PANDO_REQUIRE_INTEROP"):
-    """Ends the program: skipped, or failed where a skip is not acceptable."""
+    """Skips the case for lack of a program, or fails it where that could have been installed."""
     if os.environ.get(forbidden_by) == "1":
-        print("FAILED, not to be skipped here: %s" % reason, flush=True)
-        sys.exit(1)
-    print("SKIPPED: %s" % reason, flush=True)
-    sys.exit(SKIP)
+        pytest.fail("not to be skipped here: %s" % reason, pytrace=False)
+    pytest.skip(reason)
 
 
 def lacks_privilege(reason):
-    """Skips the running case, or else the program. In CI it is a failure."""
-    if os.environ.get("PANDO_CI") == "1":
-        raise PermissionError(reason)
-    if Runner.current is not None and Runner.current.in_case:
-        raise Skipped(reason)
-    print("SKIPPED: %s" % reason, flush=True)
-    sys.exit(1 if Runner.current is not None and Runner.current.failed_tests else SKIP)
-
-
-def arguments(description, more=None):
-    """Reads the command line and returns (options, server class)."""
-    parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("--pandod",
-                        help="path of the server under test (default: PANDO_PANDOD, then build/)")
-    parser.add_argument("--zookeeper", action="store_true",
-                        help="run against Debian's ZooKeeper instead")
-    parser.add_argument("--only", metavar="TEXT", help="only tests whose name has this text")
-    if more:
-        more(parser)
-    options = parser.parse_args()
-    if options.zookeeper:
-        if ZooKeeper.missing():
-            skip("ZooKeeper needs %s" % ZooKeeper.missing())
-        return options, ZooKeeper
-    Pandod.path = find_pandod(options.pandod)
-    if Pandod.path is None:
-        print("no pandod: name it with --pandod PATH or PANDO_PANDOD", flush=True)
-        sys.exit(1)
-    return options, Pandod
+    """Skips the case. In CI it is a failure."""
+    skip(reason, "PANDO_CI")
 
 
 def count_check():
-    """For a check that has no runner at hand, and raises an exception if it fails."""
-    if Runner.current:
-        Runner.current.checks += 1
+    """For a check that has no `t` at hand, and raises an exception if it fails."""
+    if Checks.current:
+        Checks.current.checks += 1
 
 
-class Skipped(Exception):
-    """Ends a case that cannot run here. Its argument is the reason."""
+class Shared(contextlib.ExitStack):
+    """What cases share until one of them fails. `make` returns a context manager of it."""
+
+    def __init__(self, t, make):
+        super().__init__()
+        self.t, self.make, self.key, self.value = t, make, None, None
+
+    def get(self, *args, **kwargs):
+        """Made with these arguments. One that was made with others is closed first."""
+        key = self.t.failed_tests, args, kwargs
+        if key != self.key:
+            self.close()
+            self.value, self.key = self.enter_context(self.make(*args, **kwargs)), key
+        return self.value
+
+    def close(self):
+        self.key = None
+        super().close()
 
 
-class Runner:
-    """Runs test functions and counts. A check that fails is reported and the test goes on: one run
-    shows all.
+class Checks:
+    """The fixture `t`. A check that fails is noted and the case goes on, so one run shows all. The methods that check
+    return whether it held. tests/conftest.py then judges the case.
 
-    The methods that check return whether it held.
+    `name` and `checks` are of the running case. `tests` and `failed_tests` count the file's cases so far.
     """
 
     current = None
 
-    def __init__(self, options, server_class):
+    def __init__(self, options):
+        if options.zookeeper and ZooKeeper.missing():
+            skip("ZooKeeper needs %s" % ZooKeeper.missing())
         self.options = options
-        self.server_class = server_class
-        self.real = server_class.real
-        self.checks = self.tests = self.failed_tests = self.skipped_tests = 0
+        self.server_class = ZooKeeper if options.zookeeper else Pandod
+        self.real = self.server_class.real
+        self.checks = self.tests = self.failed_tests = 0
         self.failures = []
         self.name = ""
-        self.in_case = False
+
+    def take_failures(self):
+        failures, self.failures = self.failures, []
+        return failures
 
     def server(self, settings=None, **kwargs):
         return self.server_class(settings, **kwargs)
@@ -471,7 +460,7 @@ class Runner:
 
     def skip(self, reason):
         """Ends this case, which then counts as neither passed nor failed, unless a check has failed already."""
-        raise Skipped(reason)
+        pytest.skip(reason)
 
     def only_pandod(self, reason="it tests what only pandod does"):
         if self.real:
@@ -485,49 +474,3 @@ class Runner:
         """Runs a check that fails by raising an exception, which ends the case."""
         self.checks += 1
         return function(*args, **kwargs)
-
-    def run(self, name, function, *args):
-        """One test; an exception is a failure of it, and so is making no check."""
-        if self.options.only and self.options.only not in name:
-            return
-        Runner.current = self
-        self.name = name
-        self.tests += 1
-        self.failures = []
-        before, begun = self.checks, time.monotonic()
-        self.in_case = True
-        try:
-            function(self, *args)
-            if self.checks == before and not self.failures:
-                self.failures.append("the case made no check; add one, or call t.skip with the reason")
-        except Skipped as reason:
-            self.failures += exits.take()
-            if not self.failures:
-                self.skipped_tests += 1
-                print("ok %d - %s # SKIP %s" % (self.tests, name, reason), flush=True)
-                return
-        except Exception as error:  # pylint: disable=broad-except
-            trace = traceback.format_exc().rstrip().replace("\n", "\n#   ")
-            self.failures.append("%s: %s\n#   %s" % (type(error).__name__, error, trace))
-        finally:
-            self.in_case = False
-        self.failures += exits.take()
-        print("%s %d - %s (%d checks, %.2f s)"
-              % ("not ok" if self.failures else "ok", self.tests, name,
-                                                 self.checks - before, time.monotonic() - begun))
-        for failure in self.failures:
-            print("# " + failure)
-        self.failed_tests += bool(self.failures)
-        sys.stdout.flush()
-
-    def finish(self):
-        """Prints the sum and ends the program."""
-        for found in exits.take():
-            self.tests += 1
-            self.failed_tests += 1
-            print("not ok %d - after the last case\n# %s" % (self.tests, found))
-        passed = self.tests - self.failed_tests - self.skipped_tests
-        print("%d passed, %d failed, %d skipped (%d checks, %s)"
-              % (passed, self.failed_tests, self.skipped_tests, self.checks, "ZooKeeper" if self.real else "pandod"))
-        sys.stdout.flush()
-        sys.exit(1 if self.failed_tests or not self.tests else 0 if passed else SKIP)

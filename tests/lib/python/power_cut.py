@@ -20,6 +20,7 @@ import struct
 import subprocess
 import tempfile
 
+import built
 import pandotest
 
 # mkfs, and the mount options that forgive the least.
@@ -133,7 +134,7 @@ def cut(disks, command, step, flushed=NOTHING, env=None, counted=None, kill_othe
     with tempfile.NamedTemporaryFile("r", prefix="pando-test-") as file:
         steps = pathlib.Path(file.name)
         steps.chmod(0o666)
-        env = dict(os.environ if env is None else env, LD_PRELOAD=os.environ["PANDO_POWER_CUT"], PANDO_CUT_AT=str(step),
+        env = dict(os.environ if env is None else env, LD_PRELOAD=built.POWER_CUT, PANDO_CUT_AT=str(step),
                    PANDO_CUT_STEPS=str(steps),
                    PANDO_CUT_DEVICES="".join(f",{disk.path.stat().st_dev}," for disk in counted or disks))
         env["ASAN_OPTIONS"] = env.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"

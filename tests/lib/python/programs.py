@@ -69,12 +69,17 @@ class Service:
         self.output = pandotest.Output(self.process.stdout)
 
     def __enter__(self):
+        pandotest.IN_USE.add(self)
         return self
 
+    def note_failure(self):
+        print("\n#   ".join(["# %s said last:" % type(self).__name__, *self.output.lines[-30:]]), flush=True)
+
     def __exit__(self, kind, *_):
+        pandotest.IN_USE.discard(self)
         self.kill()
         if kind is not None:
-            print("\n#   ".join(["# %s said last:" % type(self).__name__, *self.output.lines[-30:]]), flush=True)
+            self.note_failure()
 
     def kill(self):
         self.process.kill()

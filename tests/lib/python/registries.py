@@ -1,7 +1,6 @@
 """Fetches the programs of tests/apps/registries.txt, from Maven Central, PyPI, Go's modules and crates.io.
 
     registries.py NAME                          prints the directory of one
-    registries.py NAME SCRIPT [ARGUMENT]...     runs a test with its programs first in the PATH
 
 Where that fails, the test is skipped with the reason. With PANDO_REQUIRE_REGISTRIES=1 it fails instead.
 """
@@ -69,7 +68,8 @@ def _cargo(work, packages):
     library = work / "vendor/zookeeper/src/zookeeper.rs"
     library.write_text(library.read_text().replace("  try!(self.request(", "  let () = try!(self.request("))
     _run(work, "cargo", "add", "--path=vendor/zookeeper")
-    _run(work, "cargo", "install", "--quiet", "--debug", "--path=.", "--root=.", RUSTFLAGS="--cap-lints=allow -Cdebuginfo=0")
+    _run(work, "cargo", "install", "--quiet", "--debug", "--path=.", "--root=.",
+         RUSTFLAGS="--cap-lints=allow -Cdebuginfo=0")
     (work / "bin").rename(work / "out")
 
 
@@ -98,7 +98,4 @@ def prefer(name):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) > 2:
-        prefer(sys.argv[1])
-        os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
     print(fetch(sys.argv[1]))

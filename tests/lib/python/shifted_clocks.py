@@ -4,6 +4,7 @@ import os
 import struct
 import tempfile
 
+import built
 from ensemble import Ensemble
 from slow_links import preloaded
 
@@ -19,7 +20,7 @@ class ShiftedClocks(Ensemble):
             server.start()
 
     def prefix(self, number):
-        return preloaded(os.environ["PANDO_SHIFTED_CLOCK"], PANDO_CLOCK_SHIFT=self.clocks[number].name)
+        return preloaded(built.SHIFTED_CLOCK, PANDO_CLOCK_SHIFT=self.clocks[number].name)
 
     def shift(self, server, seconds):
         os.pwrite(self.clocks[server.number].fileno(), struct.pack("=qq", seconds, 0), 0)

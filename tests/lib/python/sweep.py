@@ -1,9 +1,12 @@
-"""A sweep runs in parts, which meson names with PANDO_PART=K/N. Without that it runs whole."""
-
-import os
+"""A sweep tries a fault at every point. A Variant with `parts` divides it."""
 
 
-def part(items):
-    """Every Nth of them, from the Kth on."""
-    number, count = map(int, os.environ.get("PANDO_PART", "1/1").split("/"))
+def part(options, items):
+    """Every Nth of them, from the Kth on, in the Kth of N parts."""
+    number, count = options.part
     return list(items)[number - 1::count]
+
+
+def cases(options, rows):
+    """For parametrize_by: this part of rows that each have a name, a function and its arguments."""
+    return {name: (case, arguments) for name, case, *arguments in part(options, rows)}

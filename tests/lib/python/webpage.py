@@ -90,8 +90,3 @@ class Page(browser.Browser):
 
 def digest(login):
     return "digest:%s:%s" % (login.split(":")[0], base64.b64encode(hashlib.sha1(login.encode()).digest()).decode())
-
-
-def checked(t, case, page, *args):
-    case(t, page, *args)
-    t.eq(page.errors(), [], "errors in the console")

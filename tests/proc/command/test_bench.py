@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """pando bench: its values, and the loads that outlive a connection. --zookeeper runs the same against ZooKeeper."""
 
 import contextlib
 import json
-import pathlib
 import subprocess
-import sys
 import threading
 import zlib
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import pandotest
+from command import NO_SERVER, PATIENCE, TOOL, Tool, environment
+from proxy import Proxy
 
 LONG_MS = 600000
 PASSWORD_AT = 32  # in a handshake
@@ -80,7 +76,13 @@ def losses(result):
     return result["disconnections"], result["sessions_lost"], result["errors"]
 
 
-def values_differ(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"maxSessionTimeout": LONG_MS}) as server:
+        yield server
+
+
+def test_values_differ(t, server):
     values = []
     with server.client(timeout=LONG_MS) as client:
         for _ in range(2):
@@ -93,7 +95,56 @@ def values_differ(t, server):
     t.ok(0.5 < len(zlib.compress(text)) / len(text) < 0.65, "they compress to about half")
 
 
-def value_kinds(t, server):
+def test_watch_latency(t, server):
+    found = Tool(t, server).json("bench", "--connections", "3", "--seconds", "0.1", "watch")
+    t.ok(found["done"] > 0 and found["done"] % 3 == 0, "whole rounds")
+    t.ok(0 < found["event_latency_us"]["p99"] <= found["latency_us"]["max"], "an event comes within its round")
+
+
+def test_probe_moves(t, server):
+    refusing = "127.0.0.1:%d" % pandotest.free_port()
+    with Gate(server.address) as gate, running([gate.hosts, refusing], "--root", "/moves", "probe") as probe:
+        t.eq(losses(period(probe)), (0, 0, 0), "at rest")
+        gate.cut()
+        t.eq(losses(period(probe)), (1, 0, 0), "the session is resumed")
+        gate.spoil = [1]
+        gate.cut()
+        t.eq(losses(period(probe)), (1, 1, 0), "the session is replaced")
+        t.eq((losses(last(probe)), probe.returncode), ((0, 0, 0), 1), "the status tells of an earlier loss")
+    Tool(t, server).fails(3, "no such node", "get", "/moves")
+
+
+def test_probe_times_the_outage(t, server):
+    with Gate(server.address) as gate, Mute() as mute, \
+            running([gate.hosts, mute.hosts], "probe", timeout_ms=60000) as probe:
+        period(probe)
+        gate.cut()
+        longest_s = period(probe)["latency_us"]["max"] / 1e6
+        t.ok(mute.left.wait(PATIENCE), "it has left the mute server")
+        t.ok(longest_s >= 10, "the wait there, a sixth of the timeout, counts: %g s" % longest_s)
+        t.eq((losses(last(probe)), probe.returncode), ((0, 0, 0), 0), "the end")
+
+
+def test_probe_counts(t, server):
+    found = Tool(t, server).json("bench", "--root", "/counts", "--keep", "--seconds", "0.05", "probe")
+    with server.client() as client:
+        name, = client.must("children", "/counts")
+        t.eq(found["done"], client.must("exists", "/counts/" + name).version, "writes, as the server counts them")
+
+
+def test_idle_resumes(t, server):
+    for lost in 0, 3:
+        with Gate(server.address) as gate, \
+                running([gate.hosts], "--connections", "10", "--threads", "2", "--resume", "idle") as idle:
+            idle.stdout.readline()
+            gate.spoil = [1] * lost
+            gate.cut()
+            if lost:  # otherwise the end comes first, and has to wait
+                pandotest.wait_until(lambda gate=gate: len(gate.handshakes) >= 20, "the sessions to come back")
+            t.eq((losses(last(idle)), idle.returncode), ((10, lost, 0), int(lost > 0)), "with %d lost" % lost)
+
+
+def test_value_kinds(t, server):
     def written(kind, size):
         Tool(t, server).must("bench", "--root", "/kinds", "--connections", "1", "--nodes", "2", "--size", str(size),
                              "--count", "2", "--values", kind, "--keep", "set")
@@ -109,56 +160,7 @@ def value_kinds(t, server):
     Tool(t, server).fails(2, "expected letters", "bench", "--values", "xml", "set")
 
 
-def watch_latency(t, server):
-    found = Tool(t, server).json("bench", "--connections", "3", "--seconds", "0.1", "watch")
-    t.ok(found["done"] > 0 and found["done"] % 3 == 0, "whole rounds")
-    t.ok(0 < found["event_latency_us"]["p99"] <= found["latency_us"]["max"], "an event comes within its round")
-
-
-def probe_moves(t, server):
-    refusing = "127.0.0.1:%d" % pandotest.free_port()
-    with Gate(server.address) as gate, running([gate.hosts, refusing], "--root", "/moves", "probe") as probe:
-        t.eq(losses(period(probe)), (0, 0, 0), "at rest")
-        gate.cut()
-        t.eq(losses(period(probe)), (1, 0, 0), "the session is resumed")
-        gate.spoil = [1]
-        gate.cut()
-        t.eq(losses(period(probe)), (1, 1, 0), "the session is replaced")
-        t.eq((losses(last(probe)), probe.returncode), ((0, 0, 0), 1), "the status tells of an earlier loss")
-    Tool(t, server).fails(3, "no such node", "get", "/moves")
-
-
-def probe_times_the_outage(t, server):
-    with Gate(server.address) as gate, Mute() as mute, \
-            running([gate.hosts, mute.hosts], "probe", timeout_ms=60000) as probe:
-        period(probe)
-        gate.cut()
-        longest_s = period(probe)["latency_us"]["max"] / 1e6
-        t.ok(mute.left.wait(PATIENCE), "it has left the mute server")
-        t.ok(longest_s >= 10, "the wait there, a sixth of the timeout, counts: %g s" % longest_s)
-        t.eq((losses(last(probe)), probe.returncode), ((0, 0, 0), 0), "the end")
-
-
-def probe_counts(t, server):
-    found = Tool(t, server).json("bench", "--root", "/counts", "--keep", "--seconds", "0.05", "probe")
-    with server.client() as client:
-        name, = client.must("children", "/counts")
-        t.eq(found["done"], client.must("exists", "/counts/" + name).version, "writes, as the server counts them")
-
-
-def idle_resumes(t, server):
-    for lost in 0, 3:
-        with Gate(server.address) as gate, \
-                running([gate.hosts], "--connections", "10", "--threads", "2", "--resume", "idle") as idle:
-            idle.stdout.readline()
-            gate.spoil = [1] * lost
-            gate.cut()
-            if lost:  # otherwise the end comes first, and has to wait
-                pandotest.wait_until(lambda gate=gate: len(gate.handshakes) >= 20, "the sessions to come back")
-            t.eq((losses(last(idle)), idle.returncode), ((10, lost, 0), int(lost > 0)), "with %d lost" % lost)
-
-
-def refusals(t, server):
+def test_refusals(t, server):
     tool = Tool(t, server)
     tool.fails(2, "only for idle", "bench", "--resume", "set")
     tool.fails(2, "probe takes no", "bench", "--rate", "5", "probe")
@@ -175,16 +177,3 @@ def refusals(t, server):
         pandotest.wait_until(lambda: len(gate.accepted) > before or idle.poll() is not None, "it to notice")
         idle.communicate(timeout=PATIENCE)
         t.eq(idle.returncode, NO_SERVER, "it does not wait for ever")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with runner.server({"maxSessionTimeout": LONG_MS}) as server:
-        for test in (values_differ, watch_latency, probe_moves, probe_times_the_outage, probe_counts, idle_resumes,
-                     value_kinds, refusals):
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

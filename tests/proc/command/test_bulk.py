@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Every command with many writes, stopped by Ctrl-C or by a writer: its counts are true, and its advice finishes it."""
 
 import pathlib
@@ -6,14 +5,13 @@ import queue
 import re
 import signal
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import AHEAD, INTERRUPTED, PATIENCE, TOOL, Tool, environment, expect, pando  # noqa: E402
-from interloper import Interloper  # noqa: E402
+from command import AHEAD, INTERRUPTED, PATIENCE, TOOL, Tool, environment, expect, pando
+from interloper import Interloper
+
+pytestmark = pytest.mark.quick
 
 EXISTS, CONFLICT, NOT_EMPTY, REFUSED = 4, 5, 6, 10
 SETTINGS = {"unsafeNoFsync": "yes", "maxSessionTimeout": 600000}
@@ -52,7 +50,24 @@ def beside(server, op, nth, write, *words):
         return pando(link, *words)
 
 
-def delete(t, server, client):
+@pytest.fixture
+def limit():
+    return "0xfffff"
+
+
+@pytest.fixture
+def server(t, limit):
+    with t.server({**SETTINGS, "jute.maxbuffer": limit}) as server:
+        yield server
+
+
+@pytest.fixture
+def client(server):
+    with server.client(timeout=600000) as client:
+        yield client
+
+
+def test_delete(t, server, client):
     fill(client, "/big", 13000)
     done, total, _ = interrupted(t, server, "delete", 10, "delete", "-r", "/big")
     t.eq((total, size_of(client, "/big")), (13001, total - done), "what is left")
@@ -61,7 +76,7 @@ def delete(t, server, client):
     expect(t, pando(server, "delete", "-r", "/big"), 0)
 
 
-def copy_and_move(t, server, client):
+def test_copy_and_move(t, server, client):
     fill(client, "/a", 8, 400000)
     for verb, target in (("cp", "-r"), "/b"), (("mv",), "/c"):
         done, _, advice = interrupted(t, server, "multi", 1, *verb, "--split", "/a", target)
@@ -79,7 +94,8 @@ def copy_and_move(t, server, client):
     t.eq(size_of(client, "/a"), 0, "the source of the move")
 
 
-def the_deletes_of_a_move(t, server, client):
+@pytest.mark.parametrize("limit", [20000])
+def test_the_deletes_of_a_move(t, server, client):
     fill(client, "/a", 1000)
     expect(t, pando(server, "mv", "/a", "/b"), REFUSED, "--split")
     expect(t, beside(server, "multi", 2, lambda: client.must("create", "/a/new"), "mv", "--split", "/a", "/b"),
@@ -89,7 +105,7 @@ def the_deletes_of_a_move(t, server, client):
     expect(t, Tool(t, server).answering("", "cp", "-r", "--split", "/b", "/c"), 0, "1,002 nodes to be copied")
 
 
-def undo_and_restore(t, server, client):
+def test_undo_and_restore(t, server, client):
     at = fill(client, "/a", 8, 400000)
     for words in ["undo", "-y"], ["restore", "--at", at]:
         expect(t, pando(server, "delete", "-r", "/a"), 0)
@@ -102,7 +118,7 @@ def undo_and_restore(t, server, client):
            CONFLICT, "/a/7 was written meanwhile", "7 of 9 writes")
 
 
-def load_and_import(t, server, client):
+def test_load_and_import(t, server, client):
     fill(client, "/a", 3000)
     dump = pathlib.Path(server.folder, "dump")
     dump.write_text(expect(t, pando(server, "dump", "/a"), 0))
@@ -116,7 +132,8 @@ def load_and_import(t, server, client):
             t.eq(size_of(other, "/a"), 3001, "the rest")
 
 
-def large_nodes(t, server, client):
+@pytest.mark.parametrize("limit", ["0x9fffff"])
+def test_large_nodes(t, server, client):
     tool, value = Tool(t, server), b"x" * 5000000
     tool.must("create", "-f", "-", "/a", data=value[1:])
     tool.must("set", "-f", "-", "/a", data=value)
@@ -125,20 +142,3 @@ def large_nodes(t, server, client):
     tool.must("load", "--as", "/d", data=tool.must("dump", "/c").encode())
     t.eq(client.must("exists", "/d").data_length, len(value), "the value after all of those")
     tool.fails(REFUSED, "too large", "set", "-f", "-", "/a", data=value * 3)
-
-
-def on_a_new_server(t, case):
-    limit = {large_nodes: "0x9fffff", the_deletes_of_a_move: 20000}.get(case, "0xfffff")
-    with t.server({**SETTINGS, "jute.maxbuffer": limit}) as server, server.client(timeout=600000) as client:
-        case(t, server, client)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in delete, copy_and_move, the_deletes_of_a_move, undo_and_restore, load_and_import, large_nodes:
-        t.run(case.__name__.replace("_", " "), on_a_new_server, case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 """pando config import: what each format becomes, what is refused, and what an import does to the layers."""
 
 import json
 import pathlib
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
+from command import expect, pando
 
 SPRING = """\
 base: &base {timeout: 30s, pool: {size: 1, idle: 2}}
@@ -99,7 +95,18 @@ def importing(folder, name, content, *options, **variables):
     return pando("config", "import", name, *options, cwd=folder, **variables)
 
 
-def formats(t, folder):
+@pytest.fixture(scope="module")
+def directory():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
+        yield directory
+
+
+@pytest.fixture
+def folder(directory):
+    return pathlib.Path(directory)
+
+
+def test_formats(t, folder):
     for name, content, keys, warnings in READ:
         status, text = importing(folder, name, content, "--dry-run", "-o", "json")
         rows = [json.loads(line) for line in text.splitlines() if line.startswith('{"key"')]
@@ -108,12 +115,12 @@ def formats(t, folder):
         t.eq(len(text.splitlines()) - len(rows), len(warnings), f"warnings in {text}")
 
 
-def refusals(t, folder):
+def test_refusals(t, folder):
     for name, content, message in REFUSED:
         expect(t, importing(folder, name, content, "--dry-run"), 1, message)
 
 
-def names(t, folder):
+def test_names(t, folder):
     expect(t, importing(folder, "application-eu-west.properties", "a=1", "-n"), 0, "(application,eu-west)")
     expect(t, importing(folder, "order-service.properties", "a=1", "-n"), 2, "--layer")
     expect(t, importing(folder, ".env", "a=1", "-n"), 2, "--layer")
@@ -124,7 +131,7 @@ def names(t, folder):
     expect(t, importing(folder, "web.yml", SPRING, "-n", "--layer", "web,test"), 1, "web.yml:14:", "layer without")
 
 
-def layers(t, folder):
+def test_layers(t, folder):
     with t.server() as server:
         at = {"PANDO_SERVERS": server.hosts}
 
@@ -148,7 +155,7 @@ def layers(t, folder):
         t.eq(values("-a", "mail"), READ[0][2], "after a rollback")
 
 
-def costly_layers(t, folder):
+def test_costly_layers(t, folder):
     with t.server() as server:
         at = {"PANDO_SERVERS": server.hosts}
         expect(t, pando("config", "set", "loop", "a=" + "${a}" * 50, "b=fine", **at), 0)
@@ -163,15 +170,3 @@ def costly_layers(t, folder):
         expect(t, pando("create", "/config/layers/unsorted", "-f", str(folder / "unsorted"), **at), 0)
         rendered = pando("config", "render", "-f", "json", "-a", "unsorted", **at)[1]
         t.ok(json.loads(rendered) == dict(pairs), "of two lines with one key the later one counts")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-        for case in (formats, refusals, names, layers, costly_layers):
-            t.run(case.__name__, case, pathlib.Path(folder))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,16 @@
-#!/usr/bin/env python3
 """pando config prune: the history shrinks, and each remaining change keeps its state, also as 0.1.0 reads it."""
 
 import json
-import pathlib
 import random
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect, pando  # noqa: E402
+import pandotest
+import zkwire
+from command import expect, pando
+
+pytestmark = [pytest.mark.quick, pytest.mark.no_asan]
 
 
 class Config:
@@ -63,7 +61,13 @@ class Config:
                 t.eq({(d["layer"], d["key"]): d["after"] for d in shown}, state, f"diff 0 {number}")
 
 
-def by_count(t, server):
+@pytest.fixture(scope="module")
+def server():
+    with pandotest.Pandod({"enforceQuota": "true"}) as server:
+        yield server
+
+
+def test_by_count(t, server):
     config, rng = Config(server, "/count"), random.Random(1)
     config.set("rare", "k", "set once")
     for i in range(11):
@@ -81,7 +85,7 @@ def by_count(t, server):
          "a rollback stores only the layers that it changes")
 
 
-def by_age(t, server):
+def test_by_age(t, server):
     config = Config(server, "/age")
     for layer in "abc":
         config.set(layer, "k", "v")
@@ -91,7 +95,7 @@ def by_age(t, server):
     config.check(t, [3])
 
 
-def always(t, server):
+def test_always(t, server):
     config = Config(server, "/always")
     config.set("a", "k", "v")
     expect(t, config.run("prune", "--keep", "2", "--max-age", "1d", "--always"), 0, "pruned 0 changes")
@@ -111,7 +115,7 @@ def always(t, server):
     t.eq(config.changes(), [18, 19, 20], "after --never")
 
 
-def more_than_a_node_holds(t, server):
+def test_more_than_a_node_holds(t, server):
     config = Config(server, "/large")
     for turn in "xy":
         for layer in range(11):
@@ -130,7 +134,7 @@ def more_than_a_node_holds(t, server):
     t.eq(sorted(config.records()), [27], "the bases go once the state fits")
 
 
-def small_requests(t, _):
+def test_small_requests(t):
     with pandotest.Pandod({"jute.maxbuffer": 65536}) as server:
         config = Config(server, "/config")
         for layer in "abcde":
@@ -139,7 +143,7 @@ def small_requests(t, _):
         t.eq((config.changes(), len(config.json("config", "diff", "0", "5"))), ([5], 5), "the last state")
 
 
-def at_a_quota(t, server):
+def test_at_a_quota(t, server):
     config = Config(server, "/quota")
     for layer in "abcde":
         config.set(layer, "k", "v" * 1000)
@@ -149,7 +153,7 @@ def at_a_quota(t, server):
     config.check(t, [6])
 
 
-def in_rounds(t, server):
+def test_in_rounds(t, server):
     """A failure far into a long history, here an unreadable record, does not undo the work before it."""
     config = Config(server, "/long")
     config.set("rare", "k", "v")
@@ -166,21 +170,9 @@ def in_rounds(t, server):
     config.check(t, [2500])
 
 
-def refusals(t, server):
+def test_refusals(t, server):
     config = Config(server, "/count")
     for words, message in ([], "give --keep"), (["--never", "--keep", "1"], "give --keep"), \
             (["--keep", "0"], "at least 1"), (["--max-age", "30"], "with a unit"), (["--max-age", ""], "with a unit"):
         expect(t, config.run("prune", *words), 2, message)
     expect(t, Config(server, "/mistyped").run("prune", "--keep", "1"), 3, "holds no configuration")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with pandotest.Pandod({"enforceQuota": "true"}) as server:
-        for case in (by_count, by_age, always, more_than_a_node_holds, small_requests, at_a_quota, in_rounds, refusals):
-            t.run(case.__name__, case, server)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

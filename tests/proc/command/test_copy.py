@@ -1,24 +1,24 @@
-#!/usr/bin/env python3
 """pando import and load keep what they can and name the rest; import --follow stays in step through breaks.
 With --zookeeper the source is Apache ZooKeeper."""
 
 import contextlib
 import json
-import pathlib
 import random
 import signal
 import subprocess
-import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parents[1] / "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import AHEAD, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from older import Older  # noqa: E402
-from pandotest import Output, Pandod, wait_until  # noqa: E402
-from proxy import Proxy  # noqa: E402
+from command import AHEAD, PATIENCE, TOOL, Tool, environment
+from older import Older
+from pandotest import Output, Pandod, wait_until
+from proxy import Proxy
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan),
+    Variant("zookeeper", pytest.mark.slow, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
 
 EPHEMERAL, SEQUENTIAL = 1, 2
 NEVER = ["--rescan", "7d"]  # so that only events can have carried a change
@@ -41,7 +41,30 @@ def used_tree(tool, root):
     tool.must("acl", "set", f"{root}/id", "world:anyone:rwa")
 
 
-def counters_are_kept(t, source):
+@pytest.fixture(scope="module")
+def source(t):
+    with t.server() as source:
+        yield source
+
+
+def test_losses_are_named(t, source):
+    old = Tool(t, source)
+    used_tree(old, "/lost")
+    with Pandod() as target:
+        new = Tool(t, target)
+        status, out, err = new.run("-o", "json", "import", source.hosts, "/lost")
+        lost = json.loads(out)["notKept"]
+        t.eq((status, lost["versions"], lost["sequenceCounters"]), (0, 0, 0), "versions and counters")
+        t.eq(counters(new, "/lost/lock")[2], 100, "the counter was raised")
+        t.ok(b"fencing tokens will fall" in err and b"initialZxid" in err, f"its zxids are lower: {err!r}")
+    with Pandod(AHEAD) as target:
+        new = Tool(t, target)
+        old.must("acl", "set", "/lost/lock", "world:anyone:r")
+        out = new.must("import", source.hosts, "/lost")
+        t.ok("not kept: the sequence counters of 1 node, /lost/lock" in out, f"an ACL forbids it: {out}")
+
+
+def test_counters_are_kept(t, source):
     old = Tool(t, source)
     used_tree(old, "/kept")
     with Pandod(AHEAD) as target, source.client() as holder:
@@ -61,34 +84,12 @@ def counters_are_kept(t, source):
         t.ok("--import-zookeeper" in out and "identical" not in out, f"the exact way is named: {out}")
 
 
-def losses_are_named(t, source):
+def test_a_changed_source_is_not_the_same(t, source):
     old = Tool(t, source)
-    used_tree(old, "/lost")
-    with Pandod() as target:
-        new = Tool(t, target)
-        status, out, err = new.run("-o", "json", "import", source.hosts, "/lost")
-        lost = json.loads(out)["notKept"]
-        t.eq((status, lost["versions"], lost["sequenceCounters"]), (0, 0, 0), "versions and counters")
-        t.eq(counters(new, "/lost/lock")[2], 100, "the counter was raised")
-        t.ok(b"fencing tokens will fall" in err and b"initialZxid" in err, f"its zxids are lower: {err!r}")
-    with Pandod(AHEAD) as target:
-        new = Tool(t, target)
-        old.must("acl", "set", "/lost/lock", "world:anyone:r")
-        out = new.must("import", source.hosts, "/lost")
-        t.ok("not kept: the sequence counters of 1 node, /lost/lock" in out, f"an ACL forbids it: {out}")
-
-
-def large_counters_and_modes(t, _):
-    line = {"path": "/q", "stat": {"cversion": -2, "numChildren": 0, "version": 2000000000}}
-    with Pandod() as source, Pandod(AHEAD) as target:
-        old, new = Tool(t, source), Tool(t, target)
-        old.must("load", data=json.dumps(line).encode())
-        old.must("create", "-t", "24h", "/ttl")
-        new.must("create", "/ttl")
-        out = new.must("import", "--resume", source.hosts)
-        t.eq(new.must("create", "-s", "/q/"), "/q/2147483647\n", "a cversion that has wrapped")
-        t.eq(counters(new, "/q")[0], 2000000000, "a large version")
-        t.ok("not kept: the create modes of 1 existing node, /ttl" in out, f"another kind of node: {out}")
+    old.must("create", "-p", "/live/a", "1")
+    with Pandod(AHEAD) as target, WritingProxy(source.address, lambda: old.must("set", "/live/a", "2")) as proxy:
+        out = Tool(t, target).fails(1, "the source was written to", "import", proxy.hosts, "/live")
+        t.ok(b"verified" not in out, f"no claim that they match: {out!r}")
 
 
 class WritingProxy(Proxy):
@@ -108,12 +109,26 @@ class WritingProxy(Proxy):
             server.shutdown(2)
 
 
-def a_changed_source_is_not_the_same(t, source):
+def test_follows_events(t, source):
     old = Tool(t, source)
-    old.must("create", "-p", "/live/a", "1")
-    with Pandod(AHEAD) as target, WritingProxy(source.address, lambda: old.must("set", "/live/a", "2")) as proxy:
-        out = Tool(t, target).fails(1, "the source was written to", "import", proxy.hosts, "/live")
-        t.ok(b"verified" not in out, f"no claim that they match: {out!r}")
+    used_tree(old, "/deep/f")
+    with Pandod(AHEAD) as target:
+        new = Tool(t, target)
+        new.must("create", "-p", "/deep/f/extra/below")
+        new.must("create", "/deep/beside")
+        with Follower(target, source.hosts, "/deep/f", *NEVER) as follower:
+            expect_equal(t, follower, old, new, "/deep/f", "the first copy")
+            for seed in range(5):
+                churn(source, "/deep/f", seed, 300)
+                expect_equal(t, follower, old, new, "/deep/f", f"after churn {seed}")
+            old.must("create", "-e", "-s", "/deep/f/lock/n-", "--", "true")
+            old.must("set", "/deep/f/id", "last")
+            follower.wait_for(old, "/deep/f")
+            for path in "/deep/f/lock", "/deep/f/id":
+                t.eq(counters(new, path), counters(old, path), f"the counters of {path}")
+            t.eq((follower.err.text(), new.must("ls", "/deep")), ("", "beside\nf\n"), "nothing else happened")
+            follower.process.send_signal(signal.SIGINT)
+            t.eq(follower.process.wait(PATIENCE), 130, "Ctrl-C")
 
 
 class Follower:
@@ -166,29 +181,7 @@ def expect_equal(t, follower, old, new, path, what):
     t.eq(new.must("dump", "-p", path), old.must("dump", "-p", path), what)
 
 
-def follows_events(t, source):
-    old = Tool(t, source)
-    used_tree(old, "/deep/f")
-    with Pandod(AHEAD) as target:
-        new = Tool(t, target)
-        new.must("create", "-p", "/deep/f/extra/below")
-        new.must("create", "/deep/beside")
-        with Follower(target, source.hosts, "/deep/f", *NEVER) as follower:
-            expect_equal(t, follower, old, new, "/deep/f", "the first copy")
-            for seed in range(5):
-                churn(source, "/deep/f", seed, 300)
-                expect_equal(t, follower, old, new, "/deep/f", f"after churn {seed}")
-            old.must("create", "-e", "-s", "/deep/f/lock/n-", "--", "true")
-            old.must("set", "/deep/f/id", "last")
-            follower.wait_for(old, "/deep/f")
-            for path in "/deep/f/lock", "/deep/f/id":
-                t.eq(counters(new, path), counters(old, path), f"the counters of {path}")
-            t.eq((follower.err.text(), new.must("ls", "/deep")), ("", "beside\nf\n"), "nothing else happened")
-            follower.process.send_signal(signal.SIGINT)
-            t.eq(follower.process.wait(PATIENCE), 130, "Ctrl-C")
-
-
-def resumes_after_breaks(t, source):
+def test_resumes_after_breaks(t, source):
     old = Tool(t, source)
     old.must("create", "/b")
     with Pandod(AHEAD) as target, Proxy(source.address) as proxy:
@@ -214,23 +207,7 @@ def resumes_after_breaks(t, source):
             expect_equal(t, follower, old, new, "/b", "after kill -9 of the command")
 
 
-def resumes_after_expiry(t, _):
-    with Pandod({"tickTime": 100, "maxSessionTimeout": 60000}) as source, Pandod(AHEAD) as target, \
-            Proxy(source.address) as proxy:
-        old, new = Tool(t, source), Tool(t, target)
-        old.must("create", "/x")
-        with Follower(target, proxy.hosts, "/x", "--session", "2s", *NEVER) as follower:
-            follower.wait_for(old, "/x")
-            proxy.open.clear()
-            proxy.cut()
-            wait_until(lambda: "zk_global_sessions\t0" in source.word("mntr"), "the session's expiry")
-            proxy.open.set()
-            for value in "1", "2":
-                old.must("create", f"/x/{value}")
-                expect_equal(t, follower, old, new, "/x", "in a new session, with a new watch")
-
-
-def scans_find_what_fires_no_watch(t, source):
+def test_scans_find_what_fires_no_watch(t, source):
     old = Tool(t, source)
     old.must("create", "-p", "/s/a", "1")
     with Pandod(AHEAD) as target, Older(source.address, 5) as older:
@@ -253,7 +230,39 @@ def scans_find_what_fires_no_watch(t, source):
             t.ok("no recursive watches" in follower.err.text(), "which is announced")
 
 
-def refuses_to_do_harm(t, _):
+@pytest.mark.when(zookeeper=False)
+def test_large_counters_and_modes(t):
+    line = {"path": "/q", "stat": {"cversion": -2, "numChildren": 0, "version": 2000000000}}
+    with Pandod() as source, Pandod(AHEAD) as target:
+        old, new = Tool(t, source), Tool(t, target)
+        old.must("load", data=json.dumps(line).encode())
+        old.must("create", "-t", "24h", "/ttl")
+        new.must("create", "/ttl")
+        out = new.must("import", "--resume", source.hosts)
+        t.eq(new.must("create", "-s", "/q/"), "/q/2147483647\n", "a cversion that has wrapped")
+        t.eq(counters(new, "/q")[0], 2000000000, "a large version")
+        t.ok("not kept: the create modes of 1 existing node, /ttl" in out, f"another kind of node: {out}")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_resumes_after_expiry(t):
+    with Pandod({"tickTime": 100, "maxSessionTimeout": 60000}) as source, Pandod(AHEAD) as target, \
+            Proxy(source.address) as proxy:
+        old, new = Tool(t, source), Tool(t, target)
+        old.must("create", "/x")
+        with Follower(target, proxy.hosts, "/x", "--session", "2s", *NEVER) as follower:
+            follower.wait_for(old, "/x")
+            proxy.open.clear()
+            proxy.cut()
+            wait_until(lambda: "zk_global_sessions\t0" in source.word("mntr"), "the session's expiry")
+            proxy.open.set()
+            for value in "1", "2":
+                old.must("create", f"/x/{value}")
+                expect_equal(t, follower, old, new, "/x", "in a new session, with a new watch")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_refuses_to_do_harm(t):
     with Pandod() as server:
         tool = Tool(t, server)
         tool.must("create", "-p", "/outer/inner/x")
@@ -266,7 +275,8 @@ def refuses_to_do_harm(t, _):
         t.eq(tool.must("dump", "-p"), before, "nothing was written")
 
 
-def nodes_over_a_limit(t, _):
+@pytest.mark.when(zookeeper=False)
+def test_nodes_over_a_limit(t):
     """Each is named, and the rest is copied, also what comes long after them."""
     with Pandod({"jute.maxbuffer": 2000000}) as source, Pandod(AHEAD) as target:
         with source.client() as client:
@@ -284,21 +294,3 @@ def nodes_over_a_limit(t, _):
         out = new.fails(10, "refused: 1, below them: 1", "import", source.hosts, "/t")
         t.ok(out.startswith(b"3,002 nodes created") and b"verified" not in out, f"import: {out!r}")
         new.fails(3, "/orphan/a: no such node", "load", "--resume", data=b'{"path":"/t"}\n{"path":"/orphan/a"}')
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    Pandod.path = pandotest.find_pandod(options.pandod)
-    runner = pandotest.Runner(options, server_class)
-    tests = [losses_are_named, counters_are_kept, a_changed_source_is_not_the_same, follows_events,
-             resumes_after_breaks, scans_find_what_fires_no_watch]
-    if not server_class.real:
-        tests += [large_counters_and_modes, resumes_after_expiry, refuses_to_do_harm, nodes_over_a_limit]
-    with runner.server() as source:
-        for test in tests:
-            runner.run(test.__name__.replace("_", " "), test, source)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
 """What load and import do if the destination has another ACL or kind of node, or a lock; and a dry run of delete."""
 
-import pathlib
 import signal
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
-from zkwire import ALL, CONTAINER, EPHEMERAL, OK, OPEN_ACL  # noqa: E402
+import command
+from command import Tool, expect, pando
+from zkwire import ALL, CONTAINER, EPHEMERAL, OK, OPEN_ACL
 
 FAILED, EXISTS, CONFLICT = 1, 4, 5
 CLOSED = [(ALL, "ip", "127.0.0.1")]
@@ -22,7 +17,31 @@ def state(client, path):
     return client.must("get", path)[0], [tuple(entry) for entry in client.must("get_acl", path)[0]]
 
 
-def another_acl_is_a_conflict(t, old, new, source, copy):
+@pytest.fixture
+def old(t):
+    with t.server() as server:
+        yield server
+
+
+@pytest.fixture
+def new(t):
+    with t.server(command.AHEAD) as server:
+        yield server
+
+
+@pytest.fixture
+def source(old):
+    with old.client(timeout=600000) as client:
+        yield client
+
+
+@pytest.fixture
+def copy(new):
+    with new.client(timeout=600000) as client:
+        yield client
+
+
+def test_another_acl_is_a_conflict(t, old, new, source, copy):
     """Whether or not the data differ too."""
     def load(*words):
         status, _, said = Tool(t, new).run("load", *words, data=Tool(t, old).must("dump", top).encode())
@@ -40,7 +59,7 @@ def another_acl_is_a_conflict(t, old, new, source, copy):
             t.eq([state(copy, path) for path in (top, top + "/new")], [(b"same", CLOSED), (b"", CLOSED)], top)
 
 
-def a_lock_that_the_source_lacks_stays(t, old, new, source, copy):
+def test_a_lock_that_the_source_lacks_stays(t, old, new, source, copy):
     source.must("create", "/app")
     for path in "/app", "/app/before", "/app/lock":
         copy.must("create", path)
@@ -53,7 +72,7 @@ def a_lock_that_the_source_lacks_stays(t, old, new, source, copy):
     t.eq(copy.must("children", "/app"), [], "once the lock is free")
 
 
-def a_follower_takes_a_new_kind_of_node(t, old, new, source, copy):
+def test_a_follower_takes_a_new_kind_of_node(t, old, new, source, copy):
     def is_container():
         return b'"container"' in Tool(t, new).run("dump", "/app/kind")[1]
 
@@ -75,7 +94,7 @@ def a_follower_takes_a_new_kind_of_node(t, old, new, source, copy):
             follow.send_signal(signal.SIGTERM)
 
 
-def a_chroot_has_no_other_applications(t, old, new, source, copy):
+def test_a_chroot_has_no_other_applications(t, old, new, source, copy):
     for path in "/jobs", "/jobs/open":
         source.must("create", path)
     for path in "/jobs", "/jobs/done":
@@ -86,7 +105,7 @@ def a_chroot_has_no_other_applications(t, old, new, source, copy):
     t.eq(copy.must("children", "/jobs"), ["open"], "a job that the source has finished")
 
 
-def a_dry_delete_foretells_the_real_one(t, old, _, source, __):
+def test_a_dry_delete_foretells_the_real_one(t, old, source):
     for path in "/parent", "/parent/child":
         source.must("create", path)
     for path in "/parent", "/missing", "/parent/child":
@@ -94,21 +113,3 @@ def a_dry_delete_foretells_the_real_one(t, old, _, source, __):
         foretold = pando(old, "delete", "--dry-run", path)[0]
         t.eq(source.err("exists", path), before, path + " after the dry run")
         t.eq(pando(old, "delete", path)[0], foretold, path)
-
-
-def on_new_servers(t, case):
-    with t.server() as old, t.server(command.AHEAD) as new:
-        with old.client(timeout=600000) as source, new.client(timeout=600000) as copy:
-            case(t, old, new, source, copy)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (another_acl_is_a_conflict, a_lock_that_the_source_lacks_stays, a_follower_takes_a_new_kind_of_node,
-                 a_chroot_has_no_other_applications, a_dry_delete_foretells_the_real_one):
-        t.run(case.__name__.replace("_", " "), on_new_servers, case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pando edit, find, du and help."""
 
 import json
@@ -7,15 +6,14 @@ import pathlib
 import re
 import shlex
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import bulk  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL, Tool, environment  # noqa: E402
+import bulk
+import pandotest
+from command import TOOL, Tool, environment
+
+pytestmark = pytest.mark.quick
 
 PANDO = shlex.quote(TOOL)
 
@@ -35,7 +33,24 @@ def take_drafts(tool):
     return texts
 
 
-def edit_saves_the_text(t, tool, client):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"maxSessionTimeout": 600000}) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server):
+    with server.client(timeout=600000) as client:
+        yield client
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_edit_saves_the_text(t, tool, client):
     client.must("create", "/a.json")
     for old, script, new in [(b"5432", 'sed -i s/2/3/ "$1"; echo >> "$1"', b"5433"),
                              (b"a\n", 'echo b >> "$1"', b"a\nb\n"), (b"a", ': > "$1"', b""),
@@ -58,7 +73,7 @@ def edit_saves_the_text(t, tool, client):
     t.eq(take_drafts(tool), [], "no file is left")
 
 
-def edit_loses_nobodys_text(t, tool, client):
+def test_edit_loses_nobodys_text(t, tool, client):
     for meanwhile, status, left in [(f"{PANDO} set /e theirs", 5, b"theirs"), (f"{PANDO} delete /e", 5, b""),
                                     (f"{PANDO} delete /e; {PANDO} create /e again", 5, b"again"),
                                     (f"{PANDO} acl set /e world:anyone:r", 7, b"old"), ("exit 1", 1, b"old")]:
@@ -71,7 +86,7 @@ def edit_loses_nobodys_text(t, tool, client):
     tool.fails(1, "not text", "edit", "/e", **editor(tool, "true"))
 
 
-def find_applies_every_test(t, tool, client):
+def test_find_applies_every_test(t, tool, client):
     nodes = {"": None, "/a.yml": b"x: 1\nhost: db1\n", "/b": bytes(2000) + b"\xffDB1", "/b/c.yml": b""}
     for path, data in nodes.items():
         client.must("create", "/f" + path, data)
@@ -94,7 +109,7 @@ def find_applies_every_test(t, tool, client):
     t.eq(tool.fails(7, "/f/b", "find", "/f", "--older", "1d"), b"", "which is not taken for an old one")
 
 
-def du_lists_the_largest_first(t, tool, client):
+def test_du_lists_the_largest_first(t, tool, client):
     sizes = {"/du": 1, "/du/a": 0, "/du/a/x": 5000, "/du/a/x/y": 7, "/du/b": 9000,
              **{f"/du/n{i}": i * 37 % 101 for i in range(100)}}
     for path, size in sizes.items():
@@ -124,7 +139,23 @@ def du_lists_the_largest_first(t, tool, client):
     tool.fails(2, "-d x", "du", "-d", "x")
 
 
-def du_agrees_with_the_server(t):
+def test_help_leads_to_every_command(t, tool):
+    overview = tool.must("--help")
+    t.ok(len(overview.splitlines()) < 24 and max(map(len, overview.splitlines())) <= 80, "one screen:\n" + overview)
+    t.eq({"setup", "doctor", "backup", "history"} - set(re.findall(r"^  (\w+)", overview.split("Groups:")[0], re.M)),
+         set(), "the commands with which the guides begin")
+    tool.fails(2, "find PATH --value", "grep", "x", "/")
+    groups = "".join(tool.must("help", name) for name in re.search(r"Groups:(.*)See", overview, re.S).group(1).split())
+    names = [command["name"] for command in tool.json("command-table")["commands"] if not command["shellOnly"]]
+    for text in groups, tool.must("help", "all"):
+        t.eq([name for name in names if not re.search(rf"^(  |usage: ){name}\b", text, re.M)], [], "not listed")
+    for first, name in {name.split()[0]: name for name in names if " " in name}.items():
+        t.ok(f"\n  {name} " in tool.must("help", first), "help " + first)
+    t.ok("--keyring" in tool.must("help", "options"), "the global options")
+    tool.fails(2, "unknown command", "help", "config", "nothing")
+
+
+def test_du_agrees_with_the_server(t):
     def charged():
         client.must("sync", "/")
         return pandotest.metric(server, "zk_pando_memory_tree_bytes")
@@ -141,7 +172,11 @@ def du_agrees_with_the_server(t):
         t.ok(line["path"] == top and abs(line["memoryBytes"] - charge) < charge / 100, f"{line}: {top} takes {charge}")
 
 
-def du_holds_few_listings(t, directories):
+@pytest.mark.parametrize("directories", [
+    pytest.param(1, id="du_holds_few_listings of 1"),
+    pytest.param(200, id="du_holds_few_listings of 200"),
+])
+def test_du_holds_few_listings(t, directories):
     """The names take 40 MB. In one directory, they are more than the server sends at once."""
     parents = [f"/wide/{n}" for n in range(directories)]
     names = [f"{parent}/{n:0200}" for parent in parents for n in range(200000 // directories)]
@@ -155,35 +190,3 @@ def du_holds_few_listings(t, directories):
                                                    env=environment(server)))
         t.eq((found["nodes"], found["bytes"]), (len(paths), len("".join(paths))), "each node counts once")
         t.eq(pandotest.metric(server, "zk_pando_child_index_bytes") > 0, directories == 1, "pages are a last resort")
-
-
-def help_leads_to_every_command(t, tool, _):
-    overview = tool.must("--help")
-    t.ok(len(overview.splitlines()) < 24 and max(map(len, overview.splitlines())) <= 80, "one screen:\n" + overview)
-    t.eq({"setup", "doctor", "backup", "history"} - set(re.findall(r"^  (\w+)", overview.split("Groups:")[0], re.M)),
-         set(), "the commands with which the guides begin")
-    tool.fails(2, "find PATH --value", "grep", "x", "/")
-    groups = "".join(tool.must("help", name) for name in re.search(r"Groups:(.*)See", overview, re.S).group(1).split())
-    names = [command["name"] for command in tool.json("command-table")["commands"] if not command["shellOnly"]]
-    for text in groups, tool.must("help", "all"):
-        t.eq([name for name in names if not re.search(rf"^(  |usage: ){name}\b", text, re.M)], [], "not listed")
-    for first, name in {name.split()[0]: name for name in names if " " in name}.items():
-        t.ok(f"\n  {name} " in tool.must("help", first), "help " + first)
-    t.ok("--keyring" in tool.must("help", "options"), "the global options")
-    tool.fails(2, "unknown command", "help", "config", "nothing")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
-        for test in (edit_saves_the_text, edit_loses_nobodys_text, find_applies_every_test,
-                     du_lists_the_largest_first, help_leads_to_every_command):
-            runner.run(test.__name__, test, Tool(runner, server), client)
-    runner.run("du_agrees_with_the_server", du_agrees_with_the_server)
-    for directories in 1, 200:
-        runner.run(f"du_holds_few_listings of {directories}", du_holds_few_listings, directories)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

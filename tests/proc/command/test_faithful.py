@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """What a command says that it has stored or copied is there, whatever other clients do."""
 
 import json
-import pathlib
 import random
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL, Tool, environment  # noqa: E402
-from roles import SETTINGS  # noqa: E402
-from zkwire import EPHEMERAL  # noqa: E402
+from command import TOOL, Tool, environment
+from roles import SETTINGS
+from zkwire import EPHEMERAL
+
+pytestmark = pytest.mark.quick
 
 CONFLICT, DENIED = 5, 7
 ITEMS = 20000  # more than a pipe holds, and than a dump reads ahead
@@ -24,7 +21,18 @@ def lines(text):
     return [json.loads(line) for line in text.splitlines()]
 
 
-def a_written_container_stays(t, tool):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() as server:
+        yield server
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_a_written_container_stays(t, tool):
     writes = [("set", "@", "kept"), ("set", "-v", "0", "@", "kept"), ("put", "@", "kept"), ("multi",),
               ("acl", "set", "@", "ip:127.0.0.1:cdrwa"), ("acl", "set", "-R", "@", "ip:127.0.0.1:cdrwa")]
     for i, words in enumerate(writes):
@@ -42,7 +50,7 @@ def a_written_container_stays(t, tool):
     t.eq(tool.must("get", "/foreign").strip(), "old", "a refused write changes nothing")
 
 
-def acls_are_read_as_printed(t, tool):
+def test_acls_are_read_as_printed(t, tool):
     tool.must("create", "/subject", "", SUBJECT + ",world:anyone:cdrwa")
     shown = tool.must("acl", "get", "/subject")
     t.eq(shown.split(), [SUBJECT, "world:anyone:cdrwa"], "create")
@@ -53,7 +61,7 @@ def acls_are_read_as_printed(t, tool):
     tool.fails(2, "expected an ACL", "acl", "set", "/same", "x509:CN=app,world:anyone:r")
 
 
-def new_parents_get_their_acls(t, tool):
+def test_new_parents_get_their_acls(t, tool):
     closed, readable = "ip:127.0.0.1:cdrwa", "ip:127.0.0.1:cdrwa,world:anyone:r"
     tool.must("create", "/apps", "", readable)
     tool.must("create", "/apps/shop", "", closed)
@@ -76,7 +84,7 @@ def dump_around(tool, meanwhile, options=("-p",)):
         return lines(first + dump.stdout.read()), dump.wait()
 
 
-def a_dump_is_of_one_moment(t, _):
+def test_a_dump_is_of_one_moment(t):
     for settings, status in ({}, 0), ({"history.enable": "false"}, CONFLICT):
         with t.server(settings) as server, server.client() as client:
             tool = Tool(t, server)
@@ -93,7 +101,7 @@ def a_dump_is_of_one_moment(t, _):
                  "the status when changes are allowed")
 
 
-def a_dump_is_the_same_beside_any_writes(t, tool):
+def test_a_dump_is_the_same_beside_any_writes(t, tool):
     """Each dump, with its Stats, must equal one that was taken just before."""
     draw = random.Random(1)
     paths = ["/work"] + [f"/work/{i:02}" + leaf for i in range(60)
@@ -114,7 +122,7 @@ def a_dump_is_the_same_beside_any_writes(t, tool):
                  (0, len(before), []), "the status, the count, and the first difference")
 
 
-def a_dump_knows_which_accounts_exist(t, _):
+def test_a_dump_knows_which_accounts_exist(t):
     with t.server(SETTINGS) as server, server.client() as client:
         client.must("auth", "digest", b"root:secret")
         tool = Tool(t, server)
@@ -130,16 +138,3 @@ def a_dump_knows_which_accounts_exist(t, _):
         tool.must("--auth", "digest:root:secret", "user", "delete", "bob")
         nodes, status = dump_around(tool, lambda: client.must("set", "/work/z/bob", b"later"))
         t.eq((status, "cdrwa" in str(nodes[-1])), (CONFLICT, False), "a deleted account gets nothing back")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with runner.server() as server:
-        for test in (a_written_container_stays, acls_are_read_as_printed, new_parents_get_their_acls,
-                     a_dump_is_of_one_moment, a_dump_is_the_same_beside_any_writes, a_dump_knows_which_accounts_exist):
-            runner.run(test.__name__.replace("_", " "), test, Tool(runner, server))
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

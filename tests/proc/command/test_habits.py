@@ -1,18 +1,26 @@
-#!/usr/bin/env python3
 """What people try without the manual either works, or says what to do."""
 
 import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import Tool, expect  # noqa: E402
+import pandotest
+from command import Tool, expect
 
 
-def recursive_has_both_letters(t, tool):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() as server:
+        yield server
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_recursive_has_both_letters(t, tool):
     tool.must("create", "-p", "/r/a/b")
     t.ok("/r/a/b" in tool.must("ls", "-r", "/r"), "ls -r")
     tool.must("cp", "-R", "/r", "/copy")
@@ -24,7 +32,7 @@ def recursive_has_both_letters(t, tool):
     tool.fails(2, "unknown option -R", "lock", "-R", "/r", "--", "true")
 
 
-def since_is_from(t, tool):
+def test_since_is_from(t, tool):
     with tool.server.client() as client:
         point = hex(client.call("create", "/since", b"").zxid)
         client.must("set", "/since", b"new")
@@ -33,7 +41,7 @@ def since_is_from(t, tool):
     tool.fails(2, "unknown option --since", "key", "rebind", "--since", "/a", "/b")
 
 
-def other_tools_words(t, tool):
+def test_other_tools_words(t, tool):
     for line, advice in {"cat /a": "`get", "diff /a /b": "--from", "move-leader 2": "members --leader",
                          "export /a": "`dump", "kv put a b": "`put", "kv": "/consul/KEY", "user get a": "use `user",
                          "get --prefix /a": "ls --data", "help txn": "`multi", "snapshot save f": "`backup"}.items():
@@ -45,14 +53,14 @@ def other_tools_words(t, tool):
             t.ok(tool.must("--help", *words).startswith("usage: " + words[0]), advice)
 
 
-def a_soft_limit_says_so(t, tool):
+def test_a_soft_limit_says_so(t, tool):
     tool.must("create", "/soft")
     for name in "nodes", "bytes":
         tool.fails(0, "use --hard-" + name, "quota", "set", "--" + name, "5", "/soft")
         tool.must("quota", "set", "--" + name, "5", "--hard-" + name, "9", "/soft")
 
 
-def a_new_keyspace_is_confirmed(t, tool):
+def test_a_new_keyspace_is_confirmed(t, tool):
     tool.must("create", "/mail")
     export = pathlib.Path(tool.server.folder, "keys.json")
     export.write_text('{"header":{"revision":1}}')
@@ -64,16 +72,3 @@ def a_new_keyspace_is_confirmed(t, tool):
         expect(t, tool.answering("n", "keyspace", *words), 0)
     tool.must("keyspace", "create", "/mail/script")
     t.eq(tool.must("ls", "/mail").split(), ["ks", "script", "sure"], "the keyspaces")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with runner.server() as server:
-        for case in (recursive_has_both_letters, since_is_from, other_tools_words, a_soft_limit_says_so,
-                     a_new_keyspace_is_confirmed):
-            runner.run(case.__name__, lambda t, case=case: case(t, Tool(t, server)))
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """What the pando command holds while it runs, or while another program does: lock, elect, semaphore, barrier, queue and
 service. It ends that program when the thing is lost, and leaves nothing in the tree when it is told to end."""
 
 import json
 import os
 import signal
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL, Tool  # noqa: E402
-from jobs import SETTINGS, Command, alive, children, lose, until  # noqa: E402
+from command import TOOL, Tool
+from jobs import SETTINGS, Command, alive, children, lose, until
+
+pytestmark = pytest.mark.quick
 
 
 def sessions(t, server, timeout_ms):
@@ -22,7 +19,13 @@ def sessions(t, server, timeout_ms):
     return sum(json.loads(line)["timeout"] == timeout_ms for line in lines)
 
 
-def statuses(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+def test_statuses(t, server):
     """The exit status is the command's, and the number that it is given grows."""
     tool = Tool(t, server)
     fences = []
@@ -37,7 +40,7 @@ def statuses(t, server):
     tool.fails(2, "cannot be combined", "lock", "-r", "-x", "/s/lock", "--", "true")
 
 
-def lost(t, server):
+def test_lost(t, server):
     """What was started for it ends with it: by itself, or by force."""
     obeys = Command(server, "lock", "/lost", "--", "bash", "-c",
                     "trap 'exit 5' TERM; echo on; while :; do sleep 0.05; done")
@@ -58,14 +61,14 @@ def lost(t, server):
     t.ok(not alive(sleeper), "nor does what it has started")
 
 
-def revoked(t, server):
+def test_revoked(t, server):
     holder = Command(server, "semaphore", "/revoked", "1", "--", "sh", "-c", "echo on; exec sleep 10000")
     t.eq(holder.line(), "on", "it runs")
     Tool(t, server).fails(0, "", "revoke", "/revoked")
     t.eq(holder.end(), 128 + signal.SIGTERM, "ended when somebody asks")
 
 
-def told_to_end(t, server):
+def test_told_to_end(t, server):
     """Whoever holds passes it on, and whoever waits stands in nobody's way."""
     holder = Command(server, "lock", "/told", "--", "sh", "-c", "sleep 10000 & echo $!; wait")
     sleeper = holder.line()
@@ -83,7 +86,7 @@ def told_to_end(t, server):
     t.eq(Tool(t, server).must("lock", "-w", "0", "/told", "--", "echo", "free"), "free\n", "at once")
 
 
-def nothing_stays(t, server):
+def test_nothing_stays(t, server):
     """Of the others that are told to end."""
     tool = Tool(t, server)
     service = Command(server, "service", "register", "/services", "web", "80")
@@ -106,23 +109,10 @@ def nothing_stays(t, server):
     t.eq(idle.end(signal.SIGTERM), 128 + signal.SIGTERM, "one without work")
 
 
-def session(t, server):
+def test_session(t, server):
     """--session says how soon others get what a dead one had."""
     holder = Command(server, "lock", "--session", "7s", "/short", "--", "sh", "-c", "echo on; exec sleep 10000")
     t.eq(holder.line(), "on", "it runs")
     t.eq(sessions(t, server, 7000), 1, "a session of that time")
     holder.process.kill()
     t.eq(Tool(t, server).must("lock", "/short", "--", "echo", "next"), "next\n", "the next one gets it")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server(SETTINGS) as server:
-        for test in (statuses, lost, revoked, told_to_end, nothing_stays, session):
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

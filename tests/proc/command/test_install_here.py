@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A host's install script with --here: outdated directories, and power failures. systemctl only keeps a note."""
 
 import itertools
@@ -7,15 +6,19 @@ import pathlib
 import platform
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-import power_cut  # noqa: E402
-from command import TOOL, expect, pando  # noqa: E402
+import power_cut
+from command import TOOL, expect, pando
+from variants import Variant
+
+OPTIONS = {"all": False}  # cut at every step, and not at a few
+VARIANTS = [
+    Variant("plain", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("all", pytest.mark.long, all=True),
+]
 
 HOST = "localhost"
 SYSTEMCTL = """#!/bin/sh
@@ -123,7 +126,16 @@ def is_refused(t, m, directory):
     t.eq(m.files(), before, "the host's files")
 
 
-def an_outdated_copy_is_refused(t, m):
+@pytest.fixture(scope="module")
+def m(t):
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as work, power_cut.Disk() as disk:
+        try:
+            yield Machine(disk, pathlib.Path(work), t.server_class.path)
+        finally:
+            subprocess.run(["umount", "--lazy", work], check=False)
+
+
+def test_an_outdated_copy_is_refused(t, m):
     prod = m.begin(t, "prod")
     old = copy_of(prod, "old")
     revoke(t, prod, "kafka")
@@ -139,7 +151,7 @@ def an_outdated_copy_is_refused(t, m):
     expect(t, m.install(prod), 0)
 
 
-def a_host_without_a_record_keeps_its_revocations(t, m):
+def test_a_host_without_a_record_keeps_its_revocations(t, m):
     prod = m.begin(t, "released")
     before_any = copy_of(prod, "none")
     revoke(t, prod, "kafka")
@@ -154,7 +166,16 @@ def a_host_without_a_record_keeps_its_revocations(t, m):
     expect(t, m.install(prod), 0, "installed /etc/pando/crl.pem")
 
 
-def a_file_that_has_changed_on_the_host(t, m):
+def test_rejected_files_are_taken_back(t, m):
+    prod = m.begin(t, "rejected")
+    before = m.files()
+    (prod / "hosts" / HOST / "extra").write_text("new")
+    configure(t, prod, "maxClientCnxn=7")
+    expect(t, m.install(prod), 1, "previous settings are back")
+    t.eq((m.files(), len(list(m.etc.iterdir()))), (before, len(before)), "the host's files")
+
+
+def test_a_file_that_has_changed_on_the_host(t, m):
     prod = m.begin(t, "merge")
     ours, theirs = prod / "hosts" / HOST / "a file", m.etc / "a file"
     for here, there, status, says, result in (("1", None, 0, ": updated", "1"), ("2", None, 0, ": updated", "2"),
@@ -171,7 +192,7 @@ def a_file_that_has_changed_on_the_host(t, m):
     expect(t, m.install(prod), 0, "installed /etc/pando/server.crt")
 
 
-def a_dry_run_shows_the_differences(t, m):
+def test_a_dry_run_shows_the_differences(t, m):
     prod = m.begin(t, "dry")
     before = m.files()
     expect(t, m.run(prod, "--dry-run"), 0, "up to date")
@@ -182,7 +203,17 @@ def a_dry_run_shows_the_differences(t, m):
     t.eq(m.files(), before, "the host's files")
 
 
-def a_cut_leaves_the_old_files_or_the_new(t, m):
+def test_only_an_empty_member_restarts_for_another_members_line(t, m):
+    prod = m.begin(t, "lines")
+    configure(t, prod, "server.2=127.0.0.2:2888:3888:observer")
+    expect(t, m.install(prod), 0, "has started")
+    (m.work / "data/state.db").touch()
+    configure(t, prod, "server.3=127.0.0.3:2888:3888:observer")
+    expect(t, m.install(prod), 0, ": updated")
+    (m.work / "data/state.db").unlink()
+
+
+def test_a_cut_leaves_the_old_files_or_the_new(t, m):
     prod = m.begin(t, "cut")
     saved = shutil.copytree(m.etc, m.work / "saved")
     old = m.files()
@@ -208,7 +239,7 @@ def a_cut_leaves_the_old_files_or_the_new(t, m):
     t.eq(seen, {False, True}, "cuts before and after the change")
 
 
-def a_cut_while_an_archive_is_unpacked(t, m):
+def test_a_cut_while_an_archive_is_unpacked(t, m):
     def archive(version):
         top = m.work / f"pando-{version}-linux-{platform.machine().replace('x86_64', 'amd64').replace('aarch', 'arm')}"
         for name in "sbin/pandod", "bin/pando", "lib/sysusers.d/pando.conf":
@@ -237,7 +268,7 @@ def a_cut_while_an_archive_is_unpacked(t, m):
             break
 
 
-def a_dry_run_foresees_a_packages_restart(t, m):
+def test_a_dry_run_foresees_a_packages_restart(t, m):
     if not shutil.which("apt-get"):
         t.skip("this machine has no apt")
     prod, control = m.begin(t, "package"), m.work / "server/DEBIAN/control"
@@ -248,44 +279,3 @@ def a_dry_run_foresees_a_packages_restart(t, m):
     (m.work / "data/state.db").touch()
     expect(t, m.run(prod, "--dry-run", m.work / "server.deb"), 75, "the package needs a restart")
     (m.work / "data/state.db").unlink()
-
-
-def rejected_files_are_taken_back(t, m):
-    prod = m.begin(t, "rejected")
-    before = m.files()
-    (prod / "hosts" / HOST / "extra").write_text("new")
-    configure(t, prod, "maxClientCnxn=7")
-    expect(t, m.install(prod), 1, "previous settings are back")
-    t.eq((m.files(), len(list(m.etc.iterdir()))), (before, len(before)), "the host's files")
-
-
-def only_an_empty_member_restarts_for_another_members_line(t, m):
-    prod = m.begin(t, "lines")
-    configure(t, prod, "server.2=127.0.0.2:2888:3888:observer")
-    expect(t, m.install(prod), 0, "has started")
-    (m.work / "data/state.db").touch()
-    configure(t, prod, "server.3=127.0.0.3:2888:3888:observer")
-    expect(t, m.install(prod), 0, ": updated")
-    (m.work / "data/state.db").unlink()
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--all", action="store_true", help="cut at every step, and not at a few"))
-    runner = pandotest.Runner(options, server_class)
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as work, power_cut.Disk() as disk:
-        try:
-            machine = Machine(disk, pathlib.Path(work), server_class.path)
-            for case in (an_outdated_copy_is_refused, a_host_without_a_record_keeps_its_revocations,
-                         rejected_files_are_taken_back,
-                         a_file_that_has_changed_on_the_host, a_dry_run_shows_the_differences,
-                         only_an_empty_member_restarts_for_another_members_line, a_cut_leaves_the_old_files_or_the_new,
-                         a_cut_while_an_archive_is_unpacked, a_dry_run_foresees_a_packages_restart):
-                runner.run(case.__name__.replace("_", " "), case, machine)
-        finally:
-            subprocess.run(["umount", "--lazy", work], check=False)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

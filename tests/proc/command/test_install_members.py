@@ -1,20 +1,22 @@
-#!/usr/bin/env python3
 """DIR/install applies edited server lines. tests/hosts/test_members.py has more, with systemd and applications."""
 
 import base64
 import hashlib
-import pathlib
 import re
 import shutil
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect  # noqa: E402
-from light_hosts import JudgedHosts  # noqa: E402
+from command import expect
+from light_hosts import JudgedHosts
+from variants import Variant
+
+OPTIONS = {"adopted": False}  # the cases that restart the members instead
+pytestmark = pytest.mark.usefixtures("own_network")
+VARIANTS = [
+    Variant("plain", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("adopted", pytest.mark.long, adopted=True),
+]
 
 INSTALL = "pando setup prod; prod/install"
 
@@ -32,7 +34,9 @@ def runs(d, number):
     return d.on(number, "systemctl is-active pandod && echo yes || true") != ""
 
 
-def with_reconfig(t):
+@pytest.mark.when(adopted=False)
+def test_with_reconfig(t):
+    """A name is corrected, a member moves, and another's change is respected."""
     with JudgedHosts(t.server_class, 4) as d:
         a, b, c, spare = (host.host for host in d)
         d.run(f"pando setup prod {a} {b} {spare}")
@@ -70,8 +74,11 @@ def by_hand(d, settings):
     d.run(f"pando setup prod --pull {d[1].host}; prod/install")
 
 
-def adopted(t):
-    """It has no TLS, super user or reconfig, and its own ports, data directory and myid files."""
+@pytest.mark.when(adopted=True)
+def test_adopted(t):
+    """An adopted ensemble replaces a member by restarts.
+
+    It has no TLS, super user or reconfig, and its own ports, data directory and myid files."""
     with JudgedHosts(t.server_class, 4) as d:
         _, b, c, spare = (host.host for host in d)
         by_hand(d, "")
@@ -83,7 +90,9 @@ def adopted(t):
         t.eq(d.run(f"pando -s {spare}:2191 get /kept").strip(), "yes", "the new member's tree")
 
 
-def a_refused_move(t):
+@pytest.mark.when(adopted=True)
+def test_a_refused_move(t):
+    """A move whose reconfig is refused leaves the member running."""
     with JudgedHosts(t.server_class, 4) as d:
         a, b, c, spare = (host.host for host in d)
         digest = base64.b64encode(hashlib.sha1(b"super:secret").digest()).decode()
@@ -110,7 +119,12 @@ def a_refused_move(t):
         t.eq((voters(d), runs(d, 1)), ([("1", spare), ("2", b), ("3", c)], False), "the move")
 
 
-def a_dead_host(t, number, settings):
+@pytest.mark.when(adopted=True)
+@pytest.mark.parametrize("number, settings", [
+    pytest.param(3, "", id="without reconfig, a dead host is replaced"),
+    pytest.param(4, "4lw.commands.whitelist=srvr\n", id="likewise with a new id, and without mntr"),
+])
+def test_a_dead_host(t, number, settings):
     with JudgedHosts(t.server_class, 4) as d:
         a, b, c, spare = (host.host for host in d)
         by_hand(d, settings)
@@ -126,7 +140,12 @@ def a_dead_host(t, number, settings):
         t.eq(d.run(f"pando -s {spare}:2191 get /kept").strip(), "yes", "the new member's tree")
 
 
-def on_the_hosts(t, is_adopted):
+@pytest.mark.when(adopted=True)
+@pytest.mark.parametrize("is_adopted", [
+    pytest.param(False, id="--here restarts a member that can be spared, with TLS"),
+    pytest.param(True, id="--here restarts a member that can be spared, without TLS"),
+])
+def test_on_the_hosts(t, is_adopted):
     def install(number, option="--restart"):
         shutil.copytree(d.directory / "hosts" / d[number].host, d.root(number) / "var/files", dirs_exist_ok=True)
         text = d.on(number, f"/var/files/install --here {option} || echo status $?")
@@ -153,26 +172,3 @@ def on_the_hosts(t, is_adopted):
         for number in 1, 2, 3:
             d.until("pando status")
             expect(t, install(number), 0, "has started")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--adopted", action="store_true", help="the cases that restart the members instead")))
-    ensemble.enter()
-    if ensemble.uncuttable is not None:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    if t.options.adopted:
-        t.run("an adopted ensemble replaces a member by restarts", adopted)
-        t.run("a move whose reconfig is refused leaves the member running", a_refused_move)
-        t.run("without reconfig, a dead host is replaced", a_dead_host, 3, "")
-        t.run("likewise with a new id, and without mntr", a_dead_host, 4, "4lw.commands.whitelist=srvr\n")
-        for is_adopted in False, True:
-            t.run(f"--here restarts a member that can be spared, {'without' if is_adopted else 'with'} TLS",
-                  on_the_hosts, is_adopted)
-    else:
-        t.run("a name is corrected, a member moves, and another's change is respected", with_reconfig)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

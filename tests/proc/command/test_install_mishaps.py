@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """A setup directory's scripts with mistakes, interruptions, and hosts or directories that are not as usual."""
 
 import os
-import pathlib
 import pty
 import shutil
 import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect  # noqa: E402
-from light_hosts import QUICK, JudgedHosts  # noqa: E402
+from command import expect
+from light_hosts import QUICK, JudgedHosts
+
+pytestmark = [pytest.mark.slow, pytest.mark.no_asan]
 
 # With a terminal, Ctrl-C reaches only the host's processes, and ssh exits with 255 if a signal has ended the command.
 TERMINAL_SSH = """#!{python}
@@ -48,7 +45,14 @@ def contents(directory):
     return {path.relative_to(directory): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
-def ctrl_c_ends_the_run(t, d):
+@pytest.fixture
+def d(t, own_network, hosts):
+    with JudgedHosts(t.server_class, hosts) as d:
+        yield d
+
+
+@pytest.mark.parametrize("hosts", [2])
+def test_ctrl_c_ends_the_run(t, d):
     d.run(f"pando setup prod {d[1].host} {d[2].host}")
     (d.root(1) / "run/interrupt").touch()
     program(d.machines / "sbin/flock", "#!/bin/sh\n[ ! -e /run/interrupt ] || kill -INT 0\n")
@@ -62,7 +66,8 @@ def ctrl_c_ends_the_run(t, d):
         os.close(end)
 
 
-def dry_runs_foresee_refusals(t, d):
+@pytest.mark.parametrize("hosts", [3])
+def test_dry_runs_foresee_refusals(t, d):
     d.install(3, "")
     d.run("prod/bootstrap; cp prod/ensemble.conf saved")
     before = contents(d.directory)
@@ -77,7 +82,8 @@ def dry_runs_foresee_refusals(t, d):
     expect(t, d.shell("prod/install"), 1, "Not finished")
 
 
-def a_login_script_prints_something(t, d):
+@pytest.mark.parametrize("hosts", [1])
+def test_a_login_script_prints_something(t, d):
     (d.root(1) / "greeting").write_text("Welcome\nno newline")
     d.install(1, QUICK)
     d.run("prod/bootstrap; pando create /kept; pando backup --key-file prod/backup.key monday")
@@ -87,22 +93,16 @@ def a_login_script_prints_something(t, d):
     expect(t, d.shell("pando setup prod --pull; prod/install"), 0, "up to date")
 
 
-def a_host_has_an_old_bash(t, d):
+@pytest.mark.parametrize("hosts", [1])
+def test_a_host_has_an_old_bash(t, d):
     program(d.machines / "sbin/bash", OLD_BASH)
     d.install(1, "")
     expect(t, d.shell("prod/bootstrap"), 0, "The ensemble serves", "enforces roles")
     t.eq(d.run("pando access mode; pando user mode").split(), ["enforce", "required"], "it starts closed")
 
 
-def a_command_leaves_the_last_bytes_unread(t, d):
-    """The relay's cat then fails to write them. Here it always does, and before the command has ended."""
-    program(d.machines / "late/pando", LATE_PANDO)
-    program(d.machines / "late/cat", '#!/bin/sh\n/bin/cat "$@" && [ ! -S /dev/stdout ]\n')
-    d.install(1, "")
-    expect(t, d.shell('PATH="$PWD/machines/late:$PATH" ./prod/bootstrap'), 0, "The ensemble serves")
-
-
-def the_directory_is_a_copy_or_read_only(t, d):
+@pytest.mark.parametrize("hosts", [1])
+def test_the_directory_is_a_copy_or_read_only(t, d):
     d.run(f"pando setup prod {d[1].host} gone; sed -i /^server.2=/d prod/ensemble.conf prod/.members.applied")
     d.run("pando setup prod")
     before, copy = contents(d.directory), d.directory.rename(d.directory.with_name("copy"))
@@ -112,7 +112,8 @@ def the_directory_is_a_copy_or_read_only(t, d):
     t.ok(contents(copy) == before, "the copy is as it was")
 
 
-def an_adopted_host_loses_its_disk(t, d):
+@pytest.mark.parametrize("hosts", [3])
+def test_an_adopted_host_loses_its_disk(t, d):
     d.configure_by_hand(reconfig=True)
     pull = "pando setup prod --pull " + " ".join(host.host for host in d)
     d.run(pull + "; prod/install")
@@ -126,7 +127,8 @@ def an_adopted_host_loses_its_disk(t, d):
     t.eq(d.pids(), [*others, third], "no other restart")
 
 
-def a_new_host_is_a_clone(t, d):
+@pytest.mark.parametrize("hosts", [2])
+def test_a_new_host_is_a_clone(t, d):
     d.run(f"pando setup prod {d[1].host}; prod/install; prod/bootstrap; pando setup prod --observers {d[2].host}")
     shutil.copytree(d.root(1) / "etc/pando", d.root(2) / "etc/pando", dirs_exist_ok=True)
     expect(t, d.shell("prod/install"), 1, f"{d[2].host} has the files of {d[1].host}", "remove its /etc/pando")
@@ -134,22 +136,10 @@ def a_new_host_is_a_clone(t, d):
     expect(t, d.shell("prod/install"), 0, "is an observer")
 
 
-def main():
-    def on_hosts(t, case, count):
-        with JudgedHosts(t.server_class, count) as d:
-            case(t, d)
-
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    ensemble.enter()
-    if ensemble.uncuttable is not None:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    for case, count in ((ctrl_c_ends_the_run, 2), (dry_runs_foresee_refusals, 3), (a_login_script_prints_something, 1),
-                        (a_host_has_an_old_bash, 1), (the_directory_is_a_copy_or_read_only, 1),
-                        (an_adopted_host_loses_its_disk, 3), (a_new_host_is_a_clone, 2),
-                        (a_command_leaves_the_last_bytes_unread, 1)):
-        t.run(case.__name__.replace("_", " "), on_hosts, case, count)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("hosts", [1])
+def test_a_command_leaves_the_last_bytes_unread(t, d):
+    """The relay's cat then fails to write them. Here it always does, and before the command has ended."""
+    program(d.machines / "late/pando", LATE_PANDO)
+    program(d.machines / "late/cat", '#!/bin/sh\n/bin/cat "$@" && [ ! -S /dev/stdout ]\n')
+    d.install(1, "")
+    expect(t, d.shell('PATH="$PWD/machines/late:$PATH" ./prod/bootstrap'), 0, "The ensemble serves")

@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
 """In a large subtree, a comparison, a restore or a search for locks reads only what matters to it, and gives what it
 gives in a small one."""
 
 import contextlib
-import pathlib
 import random
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import consul_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import Tool  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import bulk
+import consul_cluster
+import httpapi
+import pandotest
+import zkwire
+from command import Tool
+from proxy import Proxy
 
 BALLAST = 12000
 NOT_ALLOWED = 7
@@ -45,7 +41,20 @@ def now(client):
     return hex(client.call("sync", "/").zxid)
 
 
-def one_change_costs_little(t, server, client):
+@pytest.fixture(scope="module")
+def server(t):
+    with httpapi.serve(t) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server):
+    with server.client(timeout=600000) as client:
+        plant(client)
+        yield client
+
+
+def test_one_change_costs_little(t, server, client):
     at = now(client)
     client.must("set", "/large/ballast/7", b"new")
     for words in (("diff", "--from", at), ("undo", "-n", "--since", at), ("restore", "-n", "--at", at),
@@ -67,7 +76,7 @@ def scramble(client, rng):
             client.call(op, top + path, *args)
 
 
-def as_in_a_small_subtree(t, server, client):
+def test_as_in_a_small_subtree(t, server, client):
     tool, api = Tool(t, server), server.api
 
     def outcome(top, at, over_http):
@@ -89,7 +98,7 @@ def as_in_a_small_subtree(t, server, client):
         t.eq(outcome("/large", at, seed % 2), outcome("/small", at, seed % 2), f"seed {seed}")
 
 
-def a_hidden_change_is_not_overlooked(t, server, client):
+def test_a_hidden_change_is_not_overlooked(t, server, client):
     client.must("create", "/large/closed", b"old", [(2, "world", "anyone")])
     at = now(client)
     client.must("set", "/large/closed", b"new")
@@ -97,7 +106,7 @@ def a_hidden_change_is_not_overlooked(t, server, client):
          [NOT_ALLOWED] * 2, "the statuses")
 
 
-def an_excluded_subtree_is_not_overlooked(t):
+def test_an_excluded_subtree_is_not_overlooked(t):
     with httpapi.serve(t, {"history.exclude": "/large/work"}) as server, server.client(timeout=600000) as client:
         plant(client)
         at = now(client)
@@ -106,7 +115,7 @@ def an_excluded_subtree_is_not_overlooked(t):
         t.ok(status != 0 and b"incomplete" in said, said)
 
 
-def locks_are_found_without_a_walk(t):
+def test_locks_are_found_without_a_walk(t):
     consul = consul_cluster.Client()
     with httpapi.serve(t, {"consulAddress": consul.address}) as server, server.client(timeout=600000) as client:
         def cost_and_output(*words):
@@ -136,18 +145,3 @@ def locks_are_found_without_a_walk(t):
         client.must("create", "/large/closed/open/secret", b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL)
         t.eq(cost_and_output("ephemerals", "/large")[1], (NOT_ALLOWED, b""), "below a closed directory")
         t.eq(server.api.get("/nodes/large?use")["owned"], [], "the same over HTTP")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with httpapi.serve(t) as server, server.client(timeout=600000) as client:
-        plant(client)
-        for case in one_change_costs_little, as_in_a_small_subtree, a_hidden_change_is_not_overlooked:
-            t.run(case.__name__, case, server, client)
-    t.run("an_excluded_subtree_is_not_overlooked", an_excluded_subtree_is_not_overlooked)
-    t.run("locks_are_found_without_a_walk", locks_are_found_without_a_walk)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The same scripts under flock(1) and under pando lock, elect and semaphore, with and without a terminal. The job and
 the calling shell have to see the same. test_supervisor.py covers the differences that pando-lock(1) lists."""
 
@@ -11,13 +10,13 @@ import subprocess
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import PATIENCE, TOOL, environment  # noqa: E402
-from jobs import SESSION, SETTINGS, alive, default_signals, state, until  # noqa: E402
-from terminal import Terminal  # noqa: E402
+from command import PATIENCE, TOOL, environment
+from jobs import SESSION, SETTINGS, alive, default_signals, state, until
+from terminal import Terminal
+
+pytestmark = pytest.mark.no_asan
 
 # $L stands for the wrapper. Each script comes with a part of its output, so that it cannot fail alike under both.
 SIGNALS = "grep -E '^Sig(Blk|Ign|Pnd)' /proc/self/status"
@@ -220,20 +219,24 @@ def compare(t, server, kind, run, case, expected):
     t.eq(results[1], results[0], "as under flock")
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    kinds = itertools.cycle(["lock /%d", "elect /%d", "semaphore /%d 1"])
-    with runner.server(SETTINGS) as server:
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
         default_signals()
-        for (name, (script, expected)), run in itertools.product(SCRIPTS.items(), (on_pipes, on_a_terminal)):
-            kind = next(kinds) + " --no-wait-all" * (name == "a survivor")
-            runner.run(f"{name} {run.__name__.replace('_', ' ')}", compare, server, kind, run, script, expected)
-        for scenario, expected in SCENARIOS.items():
-            name = scenario.__name__.replace("_", " ")
-            runner.run(name, compare, server, next(kinds), interactively, scenario, expected)
-    runner.finish()
+        yield server
 
 
-if __name__ == "__main__":
-    main()
+KINDS = itertools.cycle(["lock /%d", "elect /%d", "semaphore /%d 1"])
+
+
+@pytest.mark.parametrize("name, run, kind", [
+    pytest.param(name, run, next(KINDS) + " --no-wait-all" * (name == "a survivor"), id=f"{name}-{run.__name__}")
+    for name, run in itertools.product(SCRIPTS, (on_pipes, on_a_terminal))])
+def test_script(t, server, name, run, kind):
+    compare(t, server, kind, run, *SCRIPTS[name])
+
+
+@pytest.mark.parametrize("scenario, kind", [
+    pytest.param(scenario, next(KINDS), id=scenario.__name__) for scenario in SCENARIOS])
+def test_scenario(t, server, scenario, kind):
+    compare(t, server, kind, interactively, scenario, SCENARIOS[scenario])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The job of pando lock, elect or semaphore never runs beside the next holder: not after a signal, and not when
 its machine is cut off."""
 
@@ -9,14 +8,13 @@ import subprocess
 import sys
 import termios
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from jobs import SETTINGS, Command, alive, children, default_signals, lose, until  # noqa: E402
-from proxy import Proxy  # noqa: E402
+from command import NO_SERVER, PATIENCE, TOOL, Tool, environment
+from jobs import SETTINGS, Command, alive, children, default_signals, lose, until
+from proxy import Proxy
+
+pytestmark = pytest.mark.no_asan
 
 WITH_CHILD = ["--", "sh", "-c", "sleep 10000 & echo $!; wait"]
 EXITS_ZERO = ["--", "sh", "-c", "trap 'exit 0' TERM; echo on; sleep 10000 & wait"]
@@ -38,7 +36,13 @@ def unread_bytes(pipe):
     return int.from_bytes(fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
-def fatal_signals_stop_the_job(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+def test_fatal_signals_stop_the_job(t, server):
     for sig in sorted(signal.valid_signals() - SUSPENDING - HARMLESS - {signal.SIGKILL, signal.SIGSTOP, signal.SIGINT}):
         holder = start(server, "lock", "/fatal", *WITH_CHILD)
         child = int(holder.stdout.readline())
@@ -50,7 +54,7 @@ def fatal_signals_stop_the_job(t, server):
         holder.communicate()
 
 
-def other_signals_keep_the_lock(t, server):
+def test_other_signals_keep_the_lock(t, server):
     cases = [(sig, ()) for sig in sorted(HARMLESS)] + [(signal.SIGHUP, ("nohup",))]
     for sig, prefix in cases:
         holder = start(server, "elect", "/other", *ECHOES, prefix=prefix)
@@ -60,7 +64,7 @@ def other_signals_keep_the_lock(t, server):
         t.eq((holder.returncode, out), (0, b"finished\n"), "signal %d" % sig)
 
 
-def ctrl_c_stops_background_processes(t, server):
+def test_ctrl_c_stops_background_processes(t, server):
     holder = start(server, "semaphore", "/interrupt", "1", "--", "sh", "-c",
                    "sh -c 'echo $$; exec sleep 10000' & wait")
     child = int(holder.stdout.readline())
@@ -70,7 +74,7 @@ def ctrl_c_stops_background_processes(t, server):
         os.kill(child, signal.SIGKILL)
 
 
-def hangup_in_the_shell(t, server):
+def test_hangup_in_the_shell(t, server):
     shell = start(server, "shell")
     shell.stdin.write(b"lock /shell -- sh -c 'sleep 10000 & echo $!; wait'\ncreate /never\n")
     shell.stdin.flush()
@@ -81,7 +85,7 @@ def hangup_in_the_shell(t, server):
     t.ok("never" not in children(server, "/"), "the script did not go on")
 
 
-def hangup_while_waiting(t, server):
+def test_hangup_while_waiting(t, server):
     holder = Command(server, "lock", "/queue", *WITH_CHILD)
     holder.line()
     waiter = start(server, "lock", "/queue", "--", "true")
@@ -92,7 +96,7 @@ def hangup_while_waiting(t, server):
     holder.end(signal.SIGTERM)
 
 
-def lost_lock_is_no_success(t, server):
+def test_lost_lock_is_no_success(t, server):
     for kind in "lock", "elect":
         holder = Command(server, kind, "/gone", *EXITS_ZERO)
         holder.line()
@@ -104,7 +108,7 @@ def lost_lock_is_no_success(t, server):
     t.eq(holder.end(), 0, "a revoked lock was held to the end")
 
 
-def cut_off(t, server):
+def test_cut_off(t, server):
     """The job ignores SIGTERM and has a long grace period; the next holder must still find it dead."""
     with Proxy(server.address) as proxy:
         holder = start(server, "-s", proxy.hosts, "lock", "--session", "4s", "--grace", "10m", "/cut", "--", "sh", "-c",
@@ -121,7 +125,7 @@ def cut_off(t, server):
         t.ok(b"about to expire" in err, "the reason: %r" % err)
 
 
-def cut_off_with_unread_errors(t, server):
+def test_cut_off_with_unread_errors(t, server):
     """Standard error is a full pipe, as in an ssh session whose network is gone."""
     with Proxy(server.address) as proxy:
         holder = start(server, "-s", proxy.hosts, "lock", "--session", "4s", "/unread", "--", "sh", "-c",
@@ -136,32 +140,17 @@ def cut_off_with_unread_errors(t, server):
         holder.communicate(timeout=PATIENCE)
 
 
-def servers_reach_the_job(t, server):
+def test_servers_reach_the_job(t, server):
     tool = Tool(t, server)
     for command in ["lock", "/env"], ["barrier", "join", "/env-barrier", "1"]:
         out = tool.must("-s", server.hosts, *command, "--", "sh", "-c", "echo $PANDO_SERVERS", PANDO_SERVERS="wrong:1")
         t.eq(out, server.hosts + "\n", command[0])
 
 
-def session_timeout_is_reported(t, server):
+def test_session_timeout_is_reported(t, server):
     tool = Tool(t, server)
     for command in ["ls", "/"], ["holders", "/none"]:
         tool.fails(0, "granted a timeout of 4 s instead of 1 s; the limit is its minSessionTimeout",
                    "--session", "1s", *command)
     tool.fails(0, "maxSessionTimeout", "--session", "2h", "ls", "/")
     tool.must("--session", "5s", "ls", "/")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server(SETTINGS) as server:
-        for test in (fatal_signals_stop_the_job, other_signals_keep_the_lock, ctrl_c_stops_background_processes,
-                     hangup_in_the_shell, hangup_while_waiting, lost_lock_is_no_success, cut_off,
-                     cut_off_with_unread_errors, servers_reach_the_job, session_timeout_is_reported):
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

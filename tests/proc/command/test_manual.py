@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The manual pages of the pando command: every command and option of its table is in its page and the other way
 round, and every example prints what the page says. In an example, a line that begins with "$ " is given to bash as
 it stands; the lines after it are the whole output, where ... is anything. In a block that follows the line
@@ -8,16 +7,20 @@ import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import transcript  # noqa: E402
-from command import TOOL  # noqa: E402
+import built
+import pandotest
+import transcript
+from command import TOOL
+
+pytestmark = [pytest.mark.quick, pytest.mark.no_asan]
+SIMULATOR = built.target("tests/sim/sim")
+# The pages of the commands. The one that is left out is of another program.
+PAGES = sorted({path.name.removesuffix(".1.md") for path in built.ROOT.glob("man/pando-*.1.md")}
+               - {"pando-etcd-snapshot"})
 
 PATIENCE = 300
 MAN = os.path.join(pandotest.ROOT, "man")
@@ -43,8 +46,10 @@ def command_table():
     return json.loads(subprocess.run([TOOL, "command-table"], stdout=subprocess.PIPE, check=True).stdout)
 
 
-def table(t):
-    """The table of commands against the pages."""
+def test_table(t):
+    """The table of commands and the pages.
+
+    The table of commands against the pages."""
     said = command_table()
     main = read_page("pando")
     check_options(t, "pando(1)", said["options"], main[:main.index("\n### ")])
@@ -75,7 +80,12 @@ def examples(name):
             yield "\n".join(command), "\n".join(lines).rstrip("\n"), varying.split()
 
 
-def run_examples(t, name):
+def test_no_page_is_left_out(t):
+    t.eq(PAGES, sorted({command["page"] for command in command_table()["commands"]} - {"pando"}), "the pages")
+
+
+@pytest.mark.parametrize("name", PAGES)
+def test_examples(t, name):
     settings = dict(re.findall(r"`(DigestAuthenticationProvider\.superDigest)=(\S+)`", read_page(name)))
     settings["backupFromLoopback"] = "true"
     with t.server(settings) as server, tempfile.TemporaryDirectory(prefix="pando-manual-") as folder:
@@ -91,16 +101,3 @@ def run_examples(t, name):
             t.eq(got.count(" 0 errors"), output.count(" 0 errors"), "a count of errors never varies")
             count += 1
         t.ok(count > 0, "%s(1) has examples" % name)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("the table of commands and the pages", table)
-    for page in sorted({command["page"] for command in command_table()["commands"]} - {"pando"}):
-        runner.run("examples of %s.1.md" % page, run_examples, page)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,18 @@
-#!/usr/bin/env python3
 """cp, mv and locks, which also work against ZooKeeper."""
 
 import json
-import pathlib
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL, Tool, expect  # noqa: E402
-from zkwire import ALL, EPHEMERAL, OPEN_ACL, READ  # noqa: E402
+from command import TOOL, Tool, expect
+from variants import Variant
+from zkwire import ALL, EPHEMERAL, OPEN_ACL, READ
+
+VARIANTS = [
+    Variant("plain"),
+    Variant("zookeeper", pytest.mark.slow, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
 
 FAILED, USAGE, NO_NODE, EXISTS, CONFLICT, NOT_EMPTY, DENIED, REFUSED = 1, 2, 3, 4, 5, 6, 7, 10
 SEQUENTIAL = 2
@@ -25,7 +26,24 @@ def read(client, path):
             {name: read(client, path + "/" + name) for name in client.must("children", path)})
 
 
-def copies_and_moves(t, tool, client):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"maxSessionTimeout": 600000}) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server):
+    with server.client(timeout=600000) as client:
+        yield client
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_copies_and_moves(t, tool, client):
     client.must("create", "/a", None)
     client.must("create", "/a/queue", b"\xff\0", [(ALL, "ip", "127.0.0.1")])
     names = [client.must("create", "/a/queue/n-", b"", OPEN_ACL, SEQUENTIAL) for _ in range(3)]
@@ -49,7 +67,7 @@ def copies_and_moves(t, tool, client):
     t.eq(read(client, "/x"), None, "no half of a move")
 
 
-def splits_only_when_told(t, tool, client):
+def test_splits_only_when_told(t, tool, client):
     client.must("create", "/large")
     for i in range(5):
         client.must("create", "/large/%d" % i, bytes([i]) * 400000)
@@ -59,7 +77,7 @@ def splits_only_when_told(t, tool, client):
     t.ok((read(client, "/large"), read(client, "/moved")) == (None, want), "the trees")
 
 
-def loses_no_write(t, tool, client):
+def test_loses_no_write(t, tool, client):
     client.must("create", "/busy", b"0")
     written, stop = [0], threading.Event()
 
@@ -75,7 +93,7 @@ def loses_no_write(t, tool, client):
     t.eq(read(client, "/busy" if status else "/quiet")[0], b"%d" % written[0], "the last write")
 
 
-def locks(t, tool, client):
+def test_locks(t, tool, client):
     t.eq(tool.must("locks"), "no locks\n", "at first")
     for path in ("/app", "/app/locks", "/app/pool", "/app/pool/leases", "/app/pool/locks"):
         client.must("create", path)
@@ -93,15 +111,3 @@ def locks(t, tool, client):
     tool.must("delete", "-r", "--force", "/app")
     listed = tool.must("service", "register", "/services", "web", "80", "--", TOOL, "locks", "/services")
     t.ok("no locks" in listed, "a service's instance is no lock")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with t.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
-        for case in (copies_and_moves, splits_only_when_told, loses_no_write, locks):
-            t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

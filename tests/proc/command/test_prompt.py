@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The shell's prompt beside bash's: pastes, the history file, job control, and the completion of awkward names."""
 
 import os
@@ -9,16 +8,16 @@ import stat
 import sys
 import termios
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL, environment, expect, pando  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from teams import TeamServer  # noqa: E402
-from terminal import Terminal  # noqa: E402
-from zkwire import NONODE  # noqa: E402
+import pandotest
+from command import TOOL, environment, expect, pando
+from pandotest import wait_until
+from teams import TeamServer
+from terminal import Terminal
+from zkwire import NONODE
+
+pytestmark = pytest.mark.quick
 
 COMPLETION = os.path.join(pandotest.ROOT, "tools", "pando", "cli", "pando.bash")
 NAMES = ["two words", "it's", 'say "hi"', "it's \"both\" \\n", "back\\slash\\", "$HOME`id`!!", "a:b=c@d", "*?[x]{a,b}",
@@ -67,7 +66,19 @@ def is_raw(term):
     return not termios.tcgetattr(term.fd)[3] & termios.ICANON
 
 
-def pastes_are_stored_or_refused(t, server, client):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"maxSessionTimeout": 600000}) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server):
+    with server.client(timeout=600000) as client:
+        yield client
+
+
+def test_pastes_are_stored_or_refused(t, server, client):
     term = shell(server)
     client.must("create", "/paste-longer")
     os.write(term.fd, b'create /unmarked "host\tport"\r')
@@ -96,62 +107,7 @@ def pastes_are_stored_or_refused(t, server, client):
     leave(t, term)
 
 
-def a_paste_is_text_in_every_mode(t, server, client):
-    client.must("create", "/modes")
-    for editrc, keys in ("", "\x02\x1b"), ("", "\x02\x16"), ("bind -v\n", "\x1b"):
-        term = shell(server, editrc=editrc)
-        term.type("set /modes <>" + keys)
-        paste(term, b"bad\rpwd\r")
-        term.expect("\n/\n")
-        term.prompt()
-        t.eq(client.must("get", "/modes")[0], b"<bad>", f"{editrc!r} {keys!r}")
-        enter(term, "get /mod\t", "\n<bad>\n")
-        term.type("\x1b/" if editrc else "\x12")
-        paste(term, b"pw")
-        enter(term, "\r" if editrc else "", "\n/\n")
-        client.must("set", "/modes", b"")
-        leave(t, term)
-
-
-def a_long_paste_is_drawn_once_and_not_saved(t, server, client):
-    history, value = pathlib.Path(server.folder, "long"), b"a\tb" * 2000
-    term = shell(server, history)
-    term.type("create /long ''\x02")
-    paste(term, value + b"\r")
-    t.ok(term.expect("\n/long\n").start() < 4 * len(value), "the length of the echo")
-    term.prompt()
-    leave(t, term)
-    t.ok(client.must("get", "/long")[0] == value, "the value")
-    t.ok("/long" not in history.read_text(), "not in the history file")
-
-
-def a_paste_ends_at_a_refused_or_interrupted_line(t, server, client):
-    term = shell(server)
-    for number, line in enumerate([b'create /script "one', b"cd caf\xe9", b"lock /l -- sh -c 'echo held; exec cat'"]):
-        paste(term, line + b"\rcreate /rest%d\r" % number)
-        if line.startswith(b"lock"):
-            term.expect("\nheld\n")
-            term.type("\x03")
-        term.expect("rest of the paste was not run|\n/rest")
-        term.prompt()
-        enter(term, "pwd", "\n/\n")
-        t.eq(client.err("exists", f"/rest{number}"), NONODE, repr(line))
-    leave(t, term)
-
-
-def redo_does_not_repeat_itself(t, server, client):
-    term = shell(server)
-    enter(term, " redo 1", "itself a redo")
-    leave(t, term)
-
-
-def ctrl_arrows_move_by_words(t, server, client):
-    term = shell(server)
-    enter(term, "create word\x1b[1;5D/\x1b[1;5Cs", "\n/words\n")
-    leave(t, term)
-
-
-def shells_share_their_history(t, server, client):
+def test_shells_share_their_history(t, server, client):
     history = pathlib.Path(server.folder, "shared")
     terms = [shell(server, history) for _ in range(4)]
     for number, term in enumerate(terms):
@@ -167,7 +123,7 @@ def shells_share_their_history(t, server, client):
     wait_until(lambda: not any(name.startswith("shell") for name in client.must("children", "/")), "the sessions' end")
 
 
-def the_history_changes_no_other_file(t, server, client):
+def test_the_history_changes_no_other_file(t, server, client):
     folder = pathlib.Path(server.folder, "kinds")
     folder.mkdir()
     (folder / "foreign").write_text("precious\n")
@@ -190,15 +146,7 @@ def the_history_changes_no_other_file(t, server, client):
     t.eq((folder / "regular").read_text().count("pwd"), 2, "lines, also through the link")
 
 
-def suspend(t, term, undoes):
-    term.type("\x1a")
-    wait_until(lambda: "Stopped" in term.read(), "the stop")
-    t.ok(undoes in term.text.split("Stopped")[0], f"{undoes!r} before the stop: {term.text!r}")
-    term.expect("Stopped")
-    term.prompt()
-
-
-def job_control(t, server, client):
+def test_job_control(t, server, client):
     client.must("create", "/resumed", b"still there")
     term = bash(server)
     enter(term, "pando --session 10m --timeout 15m shell", "Ctrl-D to exit")
@@ -229,18 +177,7 @@ def job_control(t, server, client):
     leave(t, term)
 
 
-def make_names(client, root):
-    """Each is the only child of its parent, and has a child whose value is its number."""
-    client.must("create", root)
-    for number, name in enumerate(NAMES):
-        for path in f"{root}/{number}", f"{root}/{number}/{name}":
-            client.must("create", path)
-        client.must("create", f"{path}/{name}", b"value %d." % number)
-    for name in "fork", "fork/a b", "fork/a(c":
-        client.must("create", f"{root}/{name}", name.encode() + b".")
-
-
-def the_prompt_completes_any_name(t, server, client):
+def test_the_prompt_completes_any_name(t, server, client):
     make_names(client, "/p")
     term = shell(server)
     for number in range(len(NAMES)):
@@ -250,7 +187,7 @@ def the_prompt_completes_any_name(t, server, client):
     leave(t, term)
 
 
-def bash_completes_any_name(t, server, client):
+def test_bash_completes_any_name(t, server, client):
     make_names(client, "/b")
     term = bash(server)
     enter(term, f"source '{COMPLETION}'; unset PANDO_SERVERS", "\n")
@@ -264,7 +201,81 @@ def bash_completes_any_name(t, server, client):
     leave(t, term)
 
 
-def bash_completes_files_and_after_variables(t, server, client):
+def test_a_paste_is_text_in_every_mode(t, server, client):
+    client.must("create", "/modes")
+    for editrc, keys in ("", "\x02\x1b"), ("", "\x02\x16"), ("bind -v\n", "\x1b"):
+        term = shell(server, editrc=editrc)
+        term.type("set /modes <>" + keys)
+        paste(term, b"bad\rpwd\r")
+        term.expect("\n/\n")
+        term.prompt()
+        t.eq(client.must("get", "/modes")[0], b"<bad>", f"{editrc!r} {keys!r}")
+        enter(term, "get /mod\t", "\n<bad>\n")
+        term.type("\x1b/" if editrc else "\x12")
+        paste(term, b"pw")
+        enter(term, "\r" if editrc else "", "\n/\n")
+        client.must("set", "/modes", b"")
+        leave(t, term)
+
+
+def test_a_long_paste_is_drawn_once_and_not_saved(t, server, client):
+    history, value = pathlib.Path(server.folder, "long"), b"a\tb" * 2000
+    term = shell(server, history)
+    term.type("create /long ''\x02")
+    paste(term, value + b"\r")
+    t.ok(term.expect("\n/long\n").start() < 4 * len(value), "the length of the echo")
+    term.prompt()
+    leave(t, term)
+    t.ok(client.must("get", "/long")[0] == value, "the value")
+    t.ok("/long" not in history.read_text(), "not in the history file")
+
+
+def suspend(t, term, undoes):
+    term.type("\x1a")
+    wait_until(lambda: "Stopped" in term.read(), "the stop")
+    t.ok(undoes in term.text.split("Stopped")[0], f"{undoes!r} before the stop: {term.text!r}")
+    term.expect("Stopped")
+    term.prompt()
+
+
+def test_a_paste_ends_at_a_refused_or_interrupted_line(t, server, client):
+    term = shell(server)
+    for number, line in enumerate([b'create /script "one', b"cd caf\xe9", b"lock /l -- sh -c 'echo held; exec cat'"]):
+        paste(term, line + b"\rcreate /rest%d\r" % number)
+        if line.startswith(b"lock"):
+            term.expect("\nheld\n")
+            term.type("\x03")
+        term.expect("rest of the paste was not run|\n/rest")
+        term.prompt()
+        enter(term, "pwd", "\n/\n")
+        t.eq(client.err("exists", f"/rest{number}"), NONODE, repr(line))
+    leave(t, term)
+
+
+def make_names(client, root):
+    """Each is the only child of its parent, and has a child whose value is its number."""
+    client.must("create", root)
+    for number, name in enumerate(NAMES):
+        for path in f"{root}/{number}", f"{root}/{number}/{name}":
+            client.must("create", path)
+        client.must("create", f"{path}/{name}", b"value %d." % number)
+    for name in "fork", "fork/a b", "fork/a(c":
+        client.must("create", f"{root}/{name}", name.encode() + b".")
+
+
+def test_redo_does_not_repeat_itself(t, server, client):
+    term = shell(server)
+    enter(term, " redo 1", "itself a redo")
+    leave(t, term)
+
+
+def test_ctrl_arrows_move_by_words(t, server, client):
+    term = shell(server)
+    enter(term, "create word\x1b[1;5D/\x1b[1;5Cs", "\n/words\n")
+    leave(t, term)
+
+
+def test_bash_completes_files_and_after_variables(t, server, client):
     local = pathlib.Path(server.folder, "local-file")
     local.touch()
     expect(t, pando(server, "create", "-p", local.with_name("local-node")), 0)
@@ -280,7 +291,7 @@ def bash_completes_files_and_after_variables(t, server, client):
     leave(t, term)
 
 
-def json_needs_no_quotes(t, server, client):
+def test_json_needs_no_quotes(t, server, client):
     term = shell(server)
     values = ['{"owner": "Pat O\'Brien",  "a": [1, {"b": "\\" } \\\\"}]}', "[1, 2]", "{x", "[::1]:80"]
     for i, value in enumerate(values):
@@ -289,7 +300,7 @@ def json_needs_no_quotes(t, server, client):
     leave(t, term)
 
 
-def text_cannot_be_reversed(t, server, client):
+def test_text_cannot_be_reversed(t, server, client):
     client.must("create", "/bidi", "a\u202eb\u2066c".encode())
     client.must("create", "/bidi/x\u202ey")
     term = shell(server)
@@ -300,7 +311,7 @@ def text_cannot_be_reversed(t, server, client):
     t.eq(pando(server, "ls", "/bidi"), (0, "x\u202ey\n"), "a program gets the name as it is")
 
 
-def an_editor_has_the_terminal(t, server, client):
+def test_an_editor_has_the_terminal(t, server, client):
     client.must("create", "/edited", b"old")
     script = pathlib.Path(server.folder, "editor.py")
     script.write_text("import signal, sys\nsignal.pthread_sigmask(signal.SIG_BLOCK, [2])\nprint('editing')\n"
@@ -316,7 +327,7 @@ def an_editor_has_the_terminal(t, server, client):
     leave(t, term)
 
 
-def reads_take_pipes_and_files(t, server, client):
+def test_reads_take_pipes_and_files(t, server, client):
     value = b'{"host":"a"}'
     client.must("create", "/piped", value)
     for name in ("apple", "pear", ">odd"):
@@ -348,7 +359,77 @@ def reads_take_pipes_and_files(t, server, client):
         expect(t, pando(server, "shell", "--zkcli", script), 2, "unexpected argument")
 
 
-def writes_refuse_operators(t, server, client):
+def test_a_pipe_does_not_hold_up_the_shell(t, server, client):
+    client.must("create", "/large", b"line\n" * 200000)
+    go, out = (pathlib.Path(server.folder, name) for name in ("go", "large"))
+    os.mkfifo(go)
+    term = shell(server)
+    enter(term, "get /large | head -1", r"\nline\n(?!get:)")
+    enter(term, "addwatch /news", "\n")
+    term.type("get /large | { echo wait''ing; read x <~/go; cat >~/large; }\r")
+    term.expect("waiting")
+    client.must("create", "/news")
+    term.expect("created   /news")  # so the session is being served
+    go.write_text("\n")
+    term.prompt()
+    t.eq(out.read_bytes(), b"line\n" * 200000, "all of the value, and no event")
+    term.type("watch -v /large | sed -u s/changed/seen/\r")
+    term.expect("Ctrl-C to stop")
+    client.must("set", "/large", b"new")
+    term.expect("seen +/large = new")
+    term.type("\x03")
+    term.prompt()
+    enter(term, "get /large", "\nnew\n")
+    leave(t, term)
+
+
+def test_reads_take_wildcards(t, server, client):
+    for path, value in {"": b"", "/a": b"", "/a/1": b"one", "/a/2": b"two", "/a/10": b"ten", "/b": b"", "/b/1": b"uno",
+                        "/acl": b"", "/acl/*": b"all", "/acl/orders": b"some"}.items():
+        client.must("create", "/w" + path, value)
+    term = shell(server)
+    enter(term, "get /w/a/*", "\n/w/a/1:\none\n/w/a/10:\nten\n/w/a/2:\ntwo\n")
+    enter(term, "cd /w", "\n")
+    enter(term, "get [ab]/? | paste -sd,", "\none,two,uno\n")
+    enter(term, "get -o json */2", r'\n\{"path":"/w/a/2","data":"two"')
+    enter(term, "get acl/*", "\nall\n")
+    enter(term, "get a/x*", r"/w/a/x\*: no such node")
+    enter(term, "delete a/*", r"/w/a/\*: no such node")
+    enter(term, "delete acl/*", "\n")
+    t.eq([sorted(client.must("children", path)) for path in ("/w/a", "/w/acl")], [["1", "10", "2"], ["orders"]], "left")
+    enter(term, "log acl/*", "deleted")
+    term.type("watch -n 2 a/1*\r")
+    term.expect("Ctrl-C to stop")
+    for name in ("2", "10", "1"):
+        client.must("set", "/w/a/" + name)
+    term.expect("/w/a/10\n.*/w/a/1\n")
+    term.prompt()
+    leave(t, term)
+    expect(t, pando(server, "get", "/w/a/*"), 3)
+
+
+def test_wildcards_pass_a_closed_directory(t, server, client):
+    for path, value in {"": b"", "/a": b"", "/a/x": b"1", "/b": b"", "/b/x": b"2", "/c": b"", "/c/x": b"3"}.items():
+        client.must("create", "/closed" + path, value)
+    expect(t, pando(server, "acl", "set", "/closed/b", "world:anyone:a"), 0)
+    term = shell(server)
+    enter(term, "get /closed/*/* | paste -sd,", "\nget: /closed/b: permission denied.*\n1,3\n")
+    enter(term, "get /closed/b/*", "\nget: /closed/b: permission denied")
+    leave(t, term)
+
+
+def test_wildcards_match_keys(t, server, client):
+    expect(t, pando(server, "keyspace", "create", "/etcd"), 0)
+    for key in "app/a.json", "app/db", "app/db/host", "app/mq/host", "~/plain/x=", "star/*", "star/other":
+        expect(t, pando(server, "put", "/etcd/" + key, key), 0)
+    term = shell(server)
+    for pattern, values in [("app/*", "app/a.json,app/db"), ("app/*.json", "app/a.json"), ("app/??=", "app/db"),
+                            ("app/*/host", "app/db/host,app/mq/host"), ("plain/*", "~/plain/x="), ("star/*", "star/*")]:
+        enter(term, "get /etcd/%s | paste -sd," % pattern, "\n%s\n" % re.escape(values))
+    leave(t, term)
+
+
+def test_writes_refuse_operators(t, server, client):
     names = ["a&b", "conf", "old"]
     for path in "", *("/" + name for name in names):
         client.must("create", "/ops" + path)
@@ -374,7 +455,7 @@ def writes_refuse_operators(t, server, client):
         t.eq(client.must("get", "/ops")[0].decode(), value, "in a script")
 
 
-def a_file_name_is_not_stored(t, server, client):
+def test_a_file_name_is_not_stored(t, server, client):
     client.must("create", "/saved", b"value")
     term = shell(server)
     enter(term, "get /saved >~/f", "\n")
@@ -389,77 +470,7 @@ def a_file_name_is_not_stored(t, server, client):
     leave(t, term)
 
 
-def a_pipe_does_not_hold_up_the_shell(t, server, client):
-    client.must("create", "/large", b"line\n" * 200000)
-    go, out = (pathlib.Path(server.folder, name) for name in ("go", "large"))
-    os.mkfifo(go)
-    term = shell(server)
-    enter(term, "get /large | head -1", r"\nline\n(?!get:)")
-    enter(term, "addwatch /news", "\n")
-    term.type("get /large | { echo wait''ing; read x <~/go; cat >~/large; }\r")
-    term.expect("waiting")
-    client.must("create", "/news")
-    term.expect("created   /news")  # so the session is being served
-    go.write_text("\n")
-    term.prompt()
-    t.eq(out.read_bytes(), b"line\n" * 200000, "all of the value, and no event")
-    term.type("watch -v /large | sed -u s/changed/seen/\r")
-    term.expect("Ctrl-C to stop")
-    client.must("set", "/large", b"new")
-    term.expect("seen +/large = new")
-    term.type("\x03")
-    term.prompt()
-    enter(term, "get /large", "\nnew\n")
-    leave(t, term)
-
-
-def reads_take_wildcards(t, server, client):
-    for path, value in {"": b"", "/a": b"", "/a/1": b"one", "/a/2": b"two", "/a/10": b"ten", "/b": b"", "/b/1": b"uno",
-                        "/acl": b"", "/acl/*": b"all", "/acl/orders": b"some"}.items():
-        client.must("create", "/w" + path, value)
-    term = shell(server)
-    enter(term, "get /w/a/*", "\n/w/a/1:\none\n/w/a/10:\nten\n/w/a/2:\ntwo\n")
-    enter(term, "cd /w", "\n")
-    enter(term, "get [ab]/? | paste -sd,", "\none,two,uno\n")
-    enter(term, "get -o json */2", r'\n\{"path":"/w/a/2","data":"two"')
-    enter(term, "get acl/*", "\nall\n")
-    enter(term, "get a/x*", r"/w/a/x\*: no such node")
-    enter(term, "delete a/*", r"/w/a/\*: no such node")
-    enter(term, "delete acl/*", "\n")
-    t.eq([sorted(client.must("children", path)) for path in ("/w/a", "/w/acl")], [["1", "10", "2"], ["orders"]], "left")
-    enter(term, "log acl/*", "deleted")
-    term.type("watch -n 2 a/1*\r")
-    term.expect("Ctrl-C to stop")
-    for name in ("2", "10", "1"):
-        client.must("set", "/w/a/" + name)
-    term.expect("/w/a/10\n.*/w/a/1\n")
-    term.prompt()
-    leave(t, term)
-    expect(t, pando(server, "get", "/w/a/*"), 3)
-
-
-def wildcards_pass_a_closed_directory(t, server, client):
-    for path, value in {"": b"", "/a": b"", "/a/x": b"1", "/b": b"", "/b/x": b"2", "/c": b"", "/c/x": b"3"}.items():
-        client.must("create", "/closed" + path, value)
-    expect(t, pando(server, "acl", "set", "/closed/b", "world:anyone:a"), 0)
-    term = shell(server)
-    enter(term, "get /closed/*/* | paste -sd,", "\nget: /closed/b: permission denied.*\n1,3\n")
-    enter(term, "get /closed/b/*", "\nget: /closed/b: permission denied")
-    leave(t, term)
-
-
-def wildcards_match_keys(t, server, client):
-    expect(t, pando(server, "keyspace", "create", "/etcd"), 0)
-    for key in "app/a.json", "app/db", "app/db/host", "app/mq/host", "~/plain/x=", "star/*", "star/other":
-        expect(t, pando(server, "put", "/etcd/" + key, key), 0)
-    term = shell(server)
-    for pattern, values in [("app/*", "app/a.json,app/db"), ("app/*.json", "app/a.json"), ("app/??=", "app/db"),
-                            ("app/*/host", "app/db/host,app/mq/host"), ("plain/*", "~/plain/x="), ("star/*", "star/*")]:
-        enter(term, "get /etcd/%s | paste -sd," % pattern, "\n%s\n" % re.escape(values))
-    leave(t, term)
-
-
-def a_team_starts_in_its_subtree(t):
+def test_a_team_starts_in_its_subtree(t):
     s = TeamServer(t)
     with s.server:
         shop = s.team("shop")
@@ -477,23 +488,3 @@ def a_team_starts_in_its_subtree(t):
             enter(term, line, "\n")
             enter(term, "pwd", "\n/shop\n")
         leave(t, term)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
-        for test in (pastes_are_stored_or_refused, shells_share_their_history, the_history_changes_no_other_file,
-                     job_control, the_prompt_completes_any_name, bash_completes_any_name,
-                     a_paste_is_text_in_every_mode, a_long_paste_is_drawn_once_and_not_saved,
-                     a_paste_ends_at_a_refused_or_interrupted_line, redo_does_not_repeat_itself,
-                     ctrl_arrows_move_by_words, bash_completes_files_and_after_variables, json_needs_no_quotes,
-                     text_cannot_be_reversed, an_editor_has_the_terminal, reads_take_pipes_and_files,
-                     a_pipe_does_not_hold_up_the_shell, reads_take_wildcards, wildcards_pass_a_closed_directory,
-                     wildcards_match_keys, writes_refuse_operators, a_file_name_is_not_stored):
-            runner.run(test.__name__, test, server, client)
-    runner.run("a_team_starts_in_its_subtree", a_team_starts_in_its_subtree)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

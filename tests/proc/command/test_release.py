@@ -1,19 +1,18 @@
-#!/usr/bin/env python3
 """The pando command releases what it holds although its connection breaks as its job ends."""
 
 import os
 import re
 import signal
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import PATIENCE, TOOL, environment  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import pandotest
+from command import PATIENCE, TOOL, environment
+from ensemble import Ensemble
+from proxy import Proxy
+
+pytestmark = pytest.mark.quick
 
 # A node that is left behind stays for longer than the test runs.
 SESSION = "20m"
@@ -48,7 +47,13 @@ def finish(t, process, status):
     return errors
 
 
-def holders_reconnect(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+def test_holders_reconnect(t, server):
     finish(t, start(server, "queue", "put", "/queue", "item"), 0)
     for words, directory in COMMANDS:
         with Proxy(server.address) as proxy:
@@ -62,7 +67,7 @@ def holders_reconnect(t, server):
             t.eq(children(server, directory), [], directory + " afterwards")
 
 
-def a_waiter_reconnects(t, server):
+def test_a_waiter_reconnects(t, server):
     with server.client() as client, Proxy(server.address) as proxy:
         client.must("create", "/busy")
         client.must("create", "/busy/other-lock-", flags=3)
@@ -76,7 +81,7 @@ def a_waiter_reconnects(t, server):
         t.ok(warned or len(children(server, "/busy")) == 1, "its node is gone")
 
 
-def warns_without_servers(t, server):
+def test_warns_without_servers(t, server):
     with Proxy(server.address) as proxy:
         holder = start(proxy, "--timeout", "5s", "lock", "/stuck", *JOB)
         job = int(holder.stdout.readline())
@@ -85,7 +90,7 @@ def warns_without_servers(t, server):
         t.ok("no server confirmed the release" in finish(t, holder, 128 + signal.SIGKILL), "a warning")
 
 
-def its_member_dies(t):
+def test_its_member_dies(t):
     with Ensemble(t.server_class, settings=SETTINGS) as ensemble:
         holder = start(ensemble, "lock", "/lock", *JOB)
         job = int(holder.stdout.readline())
@@ -96,17 +101,3 @@ def its_member_dies(t):
         errors = finish(t, holder, 128 + signal.SIGKILL)
         ensemble.wait_leader(ensemble.others(member))
         t.eq(children(ensemble.others(member)[0], "/lock"), [], "the lock is free (%s)" % errors)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server(SETTINGS) as server:
-        for test in holders_reconnect, a_waiter_reconnects, warns_without_servers:
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.run("its member dies", its_member_dies)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A command that reads many nodes does not wait for each of them, so it stays quick from far away."""
 
 import json
@@ -6,18 +5,18 @@ import pathlib
 import select
 import socket
 import subprocess
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL, Tool, environment  # noqa: E402
-from consul_cluster import b64  # noqa: E402
+import consul_cluster
+import pandotest
+import web
+import zkwire
+from command import TOOL, Tool, environment
+from consul_cluster import b64
+
+pytestmark = pytest.mark.slow
 
 COUNT = 500
 EVENT_XID = b"\xff" * 4
@@ -157,21 +156,20 @@ def fill_keyspaces(etcd, consul):
         consul.request("PUT", f"/v1/kv/locks/{i}?acquire={session}")
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
+@pytest.fixture(scope="module")
+def server(t):
     etcd, consul = web.Port(), consul_cluster.Client()
     with t.server({"unsafeNoFsync": "yes", "maxSessionTimeout": 600000, "etcdAddress": etcd.address,
                    "consulAddress": consul.address}) as server, server.client(timeout=600000) as client:
         server.consul = consul
         consul_cluster.wait_serving([server])
         pandotest.wait_until(lambda: etcd.status("/health") == 200, "etcd's port")
-        names = fill_tree(Tool(t, server), client)
+        server.names = fill_tree(Tool(t, server), client)
         fill_keyspaces(etcd, consul)
-        for line in COMMANDS.strip().splitlines():
-            most, command = line.split(" ", 1)
-            t.run(command, measure, server, int(most), command.format(**names).split())
-    t.finish()
+        yield server
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("line", COMMANDS.strip().splitlines())
+def test_round_trips(t, server, line):
+    most, command = line.split(" ", 1)
+    measure(t, server, int(most), command.format(**server.names).split())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Refusals of the operator's scripts, with shell functions in place of the host's and the cluster's tools."""
 
 import itertools
@@ -6,13 +5,13 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import expect  # noqa: E402
+import pandotest
+from command import expect
+
+pytestmark = pytest.mark.quick
 
 ROOT = pathlib.Path(pandotest.ROOT)
 
@@ -23,7 +22,7 @@ def call(file, script, *arguments):
     return done.returncode, done.stdout
 
 
-def going_back_needs_the_same_features(t):
+def test_going_back_needs_the_same_features(t):
     file = "tools/pando/setup/scripts/install_software.sh"
     script = 'force=false etc=/nonexistent; check_downgrade "$@"'
     for versions in ("0.9.0", "0.8.0"), ("0.10.0~dev", "0.9.0-1"), ("0.10.0", "0.7.0"):
@@ -35,7 +34,7 @@ def going_back_needs_the_same_features(t):
     t.eq(call(file, "features_of " + version), (0, level + "\n"), "this release in features_of, in " + file)
 
 
-def versions_are_ordered_by_number(t):
+def test_versions_are_ordered_by_number(t):
     script = """installed=$1 offered=$2 dry_run=false
         apt-get() { :; }; has() { :; }; has_package() { :; }
         dpkg-query() { echo "$installed"; }; dpkg-deb() { echo "$offered"; }
@@ -49,7 +48,7 @@ def versions_are_ordered_by_number(t):
         t.eq(call(file, script, newer, older), (0, "back\n"), f"from {newer} to {older}")
 
 
-def a_restore_asks_each_pod_first(t):
+def test_a_restore_asks_each_pod_first(t):
     script = """said=$1 members=pando-0 creates_pods=false
         kubectl() { [ "$1" != exec ] || [ -z "$said" ] || { echo "$said" >&2; return 1; }; }
         step_check pando-1"""
@@ -57,11 +56,3 @@ def a_restore_asks_each_pod_first(t):
                           ('Error from server (NotFound): pods "pando-1" not found', 0),
                           ("Error from server: error dialing backend: dial tcp 192.0.2.1:10250: i/o timeout", 1)):
         expect(t, call("tools/deploy/container/manage_restore.sh", script, error), status, "--lost pando-1" * status)
-
-
-if __name__ == "__main__":
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in (going_back_needs_the_same_features, versions_are_ordered_by_number,
-                 a_restore_asks_each_pod_first):
-        runner.run(test.__name__.replace("_", " "), test)
-    runner.finish()

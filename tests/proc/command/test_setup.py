@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pando setup: its files, and the ensemble that runs from them."""
 
 import json
@@ -7,17 +6,18 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import expect, pando  # noqa: E402
-from deployment import Deployment  # noqa: E402
+import built
+import ensemble
+import pandotest
+import pki
+from command import expect, pando
+from deployment import Deployment
+
+pytestmark = pytest.mark.quick
 
 
 def contents(directory, pattern="*"):
@@ -28,7 +28,25 @@ def append(path, text):
     path.write_bytes(path.read_bytes() + text.encode())
 
 
-def keys(t, prod):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    ensemble.enter()
+
+
+@pytest.fixture
+def prod():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
+        yield pathlib.Path(directory, "prod")
+
+
+@pytest.fixture(scope="module")
+def d(t, own_network):
+    with Deployment(t.server_class, 3) as d:
+        yield d
+
+
+def test_keys(t, prod):
+    """Each host gets its own key, and none of the administrator's."""
     expect(t, pando("setup", prod, "admin", "ca.key", "[2001:db8::1]"), 0, "server 3, new")
     for host, check in ("admin", "-verify_hostname"), ("ca.key", "-verify_hostname"), ("2001:db8::1", "-verify_ip"):
         files = prod / "hosts" / host
@@ -43,7 +61,8 @@ def keys(t, prod):
     t.ok("server.3=[2001:db8::1]:2888" in (prod / "ensemble.conf").read_text(), "an IPv6 address")
 
 
-def again(t, prod):
+def test_again(t, prod):
+    """Another run keeps keys and edits."""
     expect(t, pando("setup", prod, "a", "b", "c", "--consul"), 0)
     before, old_keys = contents(prod), contents(prod, "*.key")
     expect(t, pando("setup", prod, "c", "A", "b", "--consul"), 0, "server 1, unchanged")
@@ -66,7 +85,8 @@ def again(t, prod):
     expect(t, pando("cert", "check", prod / "hosts/c/server.crt", "--ca", prod / "ca.crt", "--valid-for", "800"), 0)
 
 
-def renewal(t, prod):
+def test_renewal(t, prod):
+    """Certificates that expire are named, and one command renews them."""
     expect(t, pando("setup", prod, "a", "--lifetime", "29"), 0, "admin.crt expires at", "a/server.crt expires at")
     for name in "server.crt", "server.key":
         (prod / "hosts/a" / name).unlink()
@@ -89,7 +109,8 @@ def openssl_accepts(prod, certificate):
                            certificate], capture_output=True, check=False).returncode == 0
 
 
-def revocation(t, prod):
+def test_revocation(t, prod):
+    """A revoked key is retired, and no renewal brings it back."""
     expect(t, pando("setup", prod, "a", "b"), 0)
     for name in "kafka", "web":
         expect(t, pando("cert", "issue", prod, name), 0)
@@ -117,8 +138,10 @@ def revocation(t, prod):
     expect(t, pando("cert", "revoke", prod, "web"), 1, "b would not read the revocation list", "ssl.crlFile=")
 
 
-def revoked_with_openssl(t, prod):
-    """As the guide of release 0.6.0 did, but a copy of the directory has renewed the certificate meanwhile."""
+def test_revoked_with_openssl(t, prod):
+    """Nor does one that was revoked with openssl come back.
+
+    As the guide of release 0.6.0 did, but a copy of the directory has renewed the certificate meanwhile."""
     expect(t, pando("setup", prod, "a"), 0)
     expect(t, pando("cert", "issue", prod, "kafka"), 0)
     old = shutil.copytree(prod, prod.parent / "old")
@@ -131,7 +154,8 @@ def revoked_with_openssl(t, prod):
     t.ok(not openssl_accepts(prod, old / "kafka.crt"), "the old entry stays")
 
 
-def moved(t, prod):
+def test_moved(t, prod):
+    """admin.env follows its directory."""
     expect(t, pando("setup", prod, "a"), 0)
     new = prod.rename(prod.parent / "it's $new").resolve()
     for shell in "sh", "bash":
@@ -139,7 +163,8 @@ def moved(t, prod):
         t.eq(said.decode(), f"{new}/admin.key\n", shell)
 
 
-def scripts(t, prod):
+def test_scripts(t, prod):
+    """A removed host has no script, and a foreign script stays."""
     expect(t, pando("setup", prod, "a", "b", "c"), 0)
     (prod / "install").write_text("mine")
     (prod / "ensemble.conf").write_text((prod / "ensemble.conf").read_text().replace("server.2=", "#"))
@@ -152,8 +177,10 @@ def scripts(t, prod):
     t.eq([(prod / "hosts/c" / name).exists() for name in ("netrc", "ca.key")], [True, False], "files of settings")
 
 
-def released_directory(t, prod):
-    """It has no record, so the lines before an edit are those in the hosts' files."""
+def test_released_directory(t, prod):
+    """An edit of a released directory is known as one.
+
+    It has no record, so the lines before an edit are those in the hosts' files."""
     expect(t, pando("setup", prod, "a", "b", "c"), 0)
     lines = (prod / ".members").read_text()
     for record in [*prod.glob(".members*"), *prod.glob("hosts/*/.installed*")]:
@@ -164,7 +191,8 @@ def released_directory(t, prod):
         t.eq((prod / ".members.applied").read_text(), lines, "the lines in effect")
 
 
-def renamed_host(t, prod):
+def test_renamed_host(t, prod):
+    """A host with another name keeps its revisions."""
     expect(t, pando("setup", prod, "a"), 0)
     for old, new in ("a", "b"), ("b", "a"):
         (prod / "ensemble.conf").write_text((prod / "ensemble.conf").read_text().replace(f"={old}:", f"={new}:"))
@@ -175,7 +203,8 @@ def renamed_host(t, prod):
         expect(t, pando("setup", prod), 0, "unchanged")
 
 
-def lost_files(t, prod):
+def test_lost_files(t, prod):
+    """Shared keys are never made twice, and foreign files stay."""
     expect(t, pando("setup", prod, "a"), 0)
     confs = contents(prod, "*.conf")
     for name in "ca.crt", "backup.key", "ca.key":
@@ -194,7 +223,8 @@ def lost_files(t, prod):
     t.ok(not (prod / ".unfinished").exists(), "install would accept it now")
 
 
-def a_ca_without_its_key(t, prod):
+def test_a_ca_without_its_key(t, prod):
+    """Without the CA's key, it says which certificates to supply."""
     ca = pki.CA(prod.parent)
     prod.mkdir()
     shutil.copy(ca.cert, prod / "ca.crt")
@@ -215,7 +245,8 @@ def a_ca_without_its_key(t, prod):
         t.eq(pki.read(prod / "hosts/a/ours.crl"), pki.read(lists[kept]), "the CA's latest list")
 
 
-def a_new_line(t, prod):
+def test_a_new_line(t, prod):
+    """A new server line is like the others, or is asked for."""
     for first, second, status, third in (
             ("3181:4181;2191", "3181:4181:observer;0.0.0.0:2191", 0, "3181:4181;2191"),
             ("3181;a:2181;[::1]:2281", "3181:participant;B:2181;[::1]:2281", 0, "3181;c:2181;[::1]:2281"),
@@ -228,7 +259,8 @@ def a_new_line(t, prod):
         t.ok(f"server.3=c:{third}\n" in text, text)
 
 
-def own_settings(t, prod):
+def test_own_settings(t, prod):
+    """So are a new host's own settings, and an edit that reaches no host fails."""
     expect(t, pando("setup", prod, "a", "b"), 0)
     for n, host in enumerate("ab", 1):
         append(prod / f"hosts/{host}/pando.conf",
@@ -246,7 +278,8 @@ def own_settings(t, prod):
     expect(t, pando("cert", "check", prod / "hosts/c/server.crt", "--ca", prod / "ca.crt", "--member", "192.0.2.3"), 0)
 
 
-def bad_input(t, prod):
+def test_bad_input(t, prod):
+    """Bad hosts and lines are named."""
     for words, says in (([], "no host votes"), (["--observers", "a"], "no host votes"), (["a", "A"], "twice"),
                         (["a:2181"], "without a port"), (["../a"], "not a host"), (["*.a"], "not one host"),
                         (["0.0.0.0"], "not one host"), ([f"h{i}" for i in range(65)], "up to 64")):
@@ -291,7 +324,10 @@ def reinstall(d, hosts):
     d.until("! pando doctor | grep 'not installed yet'")
 
 
-def serves(t, etcd):
+@pytest.mark.usefixtures("own_network")
+def test_serves(t):
+    """The ensemble is secure, takes backups, and grows."""
+    etcd = built.features()["etcd"]
     with Deployment(t.server_class, 4) as d:
         first = [d[1], d[2], d[3]]
         d.run("pando setup prod --consul " + "--etcd " * etcd + " ".join(host.host for host in first))
@@ -311,8 +347,10 @@ def serves(t, etcd):
         check_doctor(t, d)
 
 
-def rejected_newcomers(t, d):
-    """They have the files `initialize` that the guide of release 0.5.0 created on every host."""
+def test_rejected_newcomers(t, d):
+    """Newcomers that a member rejects wait, and then join.
+
+    They have the files `initialize` that the guide of release 0.5.0 created on every host."""
     newcomers = d[2], d[3]
     d.run(f"pando setup prod {d[1].host}")
     d.bootstrap([d[1]])
@@ -330,7 +368,8 @@ def rejected_newcomers(t, d):
     t.eq(d.run(f"pando -s {d[3].host} get /old").strip(), "yes", "they have joined")
 
 
-def another_backup_key(t, d):
+def test_another_backup_key(t, d):
+    """Backups use the key in its file, or doctor says otherwise."""
     def newest_opens(key):
         d.until(f"pando backup --check --key-file {key} $(ls -t {d[1].data}/backups/*.backup | head -n 1)")
 
@@ -348,7 +387,8 @@ def another_backup_key(t, d):
     newest_opens("prod/backup.key")
 
 
-def revoked_keys(t, d):
+def test_revoked_keys(t, d):
+    """A member refuses all certificates of a revoked key, without a restart."""
     as_holder = f"pando -s {d[1].host} --cert %s.crt --key old.key whoami"
     d.run("pando cert issue prod app; cp prod/app.crt first.crt; cp prod/app.key old.key\n"
           "pando setup prod --renew; cp prod/app.crt second.crt\n" + as_holder % "first")
@@ -360,7 +400,8 @@ def revoked_keys(t, d):
     t.ok("expiry is not checked" not in d[1].output.text(), "pandod knows that the list does not expire")
 
 
-def outdated(t, d):
+def test_outdated(t, d):
+    """doctor knows an outdated copy of the directory."""
     d.run("cp -a prod copy; pando setup prod --renew")
     reinstall(d, [d[1], d[2], d[3]])
     text = expect(t, d.shell(". copy/admin.env; pando doctor"), 11, "copy is outdated", "use the newer copy")
@@ -368,7 +409,8 @@ def outdated(t, d):
     t.ok("outdated" not in d.shell("pando doctor")[1], "the directory that was installed")
 
 
-def not_installed(t, d):
+def test_not_installed(t, d):
+    """doctor compares the directory with what runs."""
     d.until("pando status")
     append(d.directory / "ensemble.conf", "maxClientCnxns=7\nmaxClientCnxns=500\n")
     expect(t, (0, d.shell("pando doctor")[1]), 0, "ensemble.conf has changed")
@@ -379,40 +421,3 @@ def not_installed(t, d):
     d.shell("pando setup prod --renew --lifetime 1s")
     d.until("pando doctor | grep -F 'see \"A certificate has expired\"'")
     expect(t, d.shell("pando doctor"), 8, "admin.crt expired at", "--renew")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda p: p.add_argument("--no-etcd", action="store_true"))
-    ensemble.enter()
-    runner = pandotest.Runner(options, server_class)
-    for name, test in (("each host gets its own key, and none of the administrator's", keys),
-                       ("another run keeps keys and edits", again),
-                       ("certificates that expire are named, and one command renews them", renewal),
-                       ("a revoked key is retired, and no renewal brings it back", revocation),
-                       ("nor does one that was revoked with openssl come back", revoked_with_openssl),
-                       ("admin.env follows its directory", moved),
-                       ("a removed host has no script, and a foreign script stays", scripts),
-                       ("an edit of a released directory is known as one", released_directory),
-                       ("a host with another name keeps its revisions", renamed_host),
-                       ("shared keys are never made twice, and foreign files stay", lost_files),
-                       ("without the CA's key, it says which certificates to supply", a_ca_without_its_key),
-                       ("a new server line is like the others, or is asked for", a_new_line),
-                       ("so are a new host's own settings, and an edit that reaches no host fails", own_settings),
-                       ("bad hosts and lines are named", bad_input)):
-        with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
-            runner.run(name, test, pathlib.Path(directory, "prod"))
-    if ensemble.uncuttable is None:
-        runner.run("the ensemble is secure, takes backups, and grows", serves, not options.no_etcd)
-        with Deployment(server_class, 3) as d:
-            runner.run("newcomers that a member rejects wait, and then join", rejected_newcomers, d)
-            runner.run("backups use the key in its file, or doctor says otherwise", another_backup_key, d)
-            runner.run("a member refuses all certificates of a revoked key, without a restart", revoked_keys, d)
-            runner.run("doctor knows an outdated copy of the directory", outdated, d)
-            runner.run("doctor compares the directory with what runs", not_installed, d)
-    else:
-        runner.run("the cases with an ensemble", lambda t: pandotest.lacks_privilege(ensemble.uncuttable))
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,19 @@
-#!/usr/bin/env python3
 """pando setup with adopted hosts, which have settings of their own and certificates from a company's CA."""
 
-import pathlib
 import shutil
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import expect  # noqa: E402
-from light_hosts import JudgedHosts  # noqa: E402
+import pki
+from command import expect
+from light_hosts import JudgedHosts
+from variants import Variant
+
+OPTIONS = {"long": False}  # the slower cases
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan),
+    Variant("secure", pytest.mark.long, long=True),
+]
 
 TLS = "secureClientPort=2181\nssl.caFile={0}/ca.crt\nssl.certFile={0}/server.crt\nssl.keyFile={0}/server.key\n"
 AS_ANN = "export PANDO_CA=ca/ca.crt PANDO_CERT=ca/ann.crt PANDO_KEY=ca/ann.key\n"
@@ -40,7 +41,15 @@ def company(d, folder, **options):
     return ca
 
 
-def an_agent_renews_files(t, d):
+@pytest.fixture
+def d(t, own_network, hosts):
+    with JudgedHosts(t.server_class, hosts) as d:
+        yield d
+
+
+@pytest.mark.when(long=False)
+@pytest.mark.parametrize("hosts", [1])
+def test_an_agent_renews_files(t, d):
     def is_refused(name):
         d.until(f"pando --cert ca/{name}.crt --key ca/{name}.key whoami 2>&1 | grep revoked")
 
@@ -66,7 +75,9 @@ def an_agent_renews_files(t, d):
     t.eq(pki.read(d.directory / "crl.pem"), pki.read(etc / "crl.pem"), "no earlier edition is left to expire")
 
 
-def a_host_lacks_the_list(t, d):
+@pytest.mark.when(long=True)
+@pytest.mark.parametrize("hosts", [3])
+def test_a_host_lacks_the_list(t, d):
     """The agent has reached the third host, but not the first."""
     ca, lists = company(d, "etc/pando"), [d.root(host.number) / "etc/pando/ours.crl" for host in d]
     first, second = ca.numbered_crl(1, {}), ca.numbered_crl(2, {ca.client("thief"): "keyCompromise"})
@@ -81,7 +92,9 @@ def a_host_lacks_the_list(t, d):
     t.eq(set(map(pki.read, lists)), {pki.read(second)}, "the hosts' lists")
 
 
-def settings_and_backups(t, d):
+@pytest.mark.when(long=False)
+@pytest.mark.parametrize("hosts", [3])
+def test_settings_and_backups(t, d):
     text = adopt(d, lambda host: f"clientPort=2181\nmaxClientCnxns={300 if host.number == 1 else 60}\n")
     t.ok("--new-backup-key" in text, text)
     before = d.pids()
@@ -94,7 +107,14 @@ def settings_and_backups(t, d):
     d.until(f"pando backup --check --key-file prod/backup.key machines/{d[1].host}/var/lib/pando/backups/*.backup")
 
 
-def securing_beside_the_company(t, d, folder, usage, peers):
+@pytest.mark.when(long=True)
+@pytest.mark.parametrize("folder, usage, peers", [
+    ("etc/company", "serverAuth", "quorum.secretFile"),
+    ("etc/pando", "serverAuth", "quorum.secretFile"),
+    ("etc/pando", "serverAuth,clientAuth", "quorum.certFile"),
+])
+@pytest.mark.parametrize("hosts", [2])
+def test_securing_beside_the_company(t, d, folder, usage, peers):
     company(d, folder, usage=usage)
     adopt(d, lambda host: TLS.format("/" + folder), AS_ANN)
     d.run(AS_ANN + "pando setup prod --secure")
@@ -103,7 +123,9 @@ def securing_beside_the_company(t, d, folder, usage, peers):
     t.ok(not (d.directory / "ca.key").exists(), "no second CA")
 
 
-def securing_with_supplied_certificates(t, d):
+@pytest.mark.when(long=True)
+@pytest.mark.parametrize("hosts", [2])
+def test_securing_with_supplied_certificates(t, d):
     adopt(d, lambda host: f"clientPort=2181\nclientPortAddress={host.host}\n")
     ca, before = pki.CA(d.home), d.pids()
     shutil.copy(ca.cert, d.directory / "ca.crt")
@@ -116,31 +138,3 @@ def securing_with_supplied_certificates(t, d):
         expect(t, d.shell("pando setup prod --secure"), status, says)
     expect(t, d.shell("pando whoami"), 0, "CN=admin")
     t.eq(d.on(2, "ss -Hltn sport 8443").split()[3], d[2].host + ":8443", "HTTPS is only where the client port is")
-
-
-def main():
-    def on_hosts(t, count, case, *arguments):
-        with JudgedHosts(t.server_class, count) as d:
-            case(t, d, *arguments)
-
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--long", action="store_true", help="the slower cases")))
-    ensemble.enter()
-    if ensemble.uncuttable is not None:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    if t.options.long:
-        for case in (("etc/company", "serverAuth", "quorum.secretFile"),
-                     ("etc/pando", "serverAuth", "quorum.secretFile"),
-                     ("etc/pando", "serverAuth,clientAuth", "quorum.certFile")):
-            t.run("--secure with certificates in /{} for {}".format(*case), on_hosts, 2, securing_beside_the_company,
-                  *case)
-        t.run("--secure asks for certificates, and checks them", on_hosts, 2, securing_with_supplied_certificates)
-        t.run("a host that lacks the revocation list gets the latest", on_hosts, 3, a_host_lacks_the_list)
-    else:
-        t.run("what a CA's agent has renewed stays", on_hosts, 1, an_agent_renews_files)
-        t.run("an edit reaches the hosts with the usual value, and backups begin", on_hosts, 3, settings_and_backups)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,28 @@
-#!/usr/bin/env python3
 """The procedures of a setup directory, while the administrator's machine and all hosts lose power at each sync, rename
 and unlink. What was reported as done stays done, nothing half-made is served, and another run finishes the job."""
 
 import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import power_cut  # noqa: E402
-import sweep  # noqa: E402
-from command import expect  # noqa: E402
-from light_hosts import QUICK, LightHosts  # noqa: E402
+import pandotest
+import power_cut
+import sweep
+from command import expect
+from light_hosts import QUICK, LightHosts
+from variants import Variant
+
+OPTIONS = {
+    "all": False,  # cut at every step, and not at 2 of them
+    "filesystem": "xfs",
+    "flushed": False,  # flush the journal in the other half of the cuts
+}
+pytestmark = [pytest.mark.long, pytest.mark.gate(stage="long")]
+VARIANTS = [
+    Variant("all", parts=13, all=True),
+]
 
 SMALL = QUICK + "diskReserveBytes=0\n"
 NEVER = 1 << 30
@@ -60,7 +67,7 @@ def cuts(t, d, script, on_hosts=False, ready="pando status --strict"):
     t.ok(steps, f"{script} writes")
     if not t.options.all:
         steps = [steps[len(steps) * n // (SAMPLES + 1)] for n in range(1, SAMPLES + 1)]
-    for step in sweep.part(steps):
+    for step in sweep.part(t.options, steps):
         yield cut(step)
 
 
@@ -91,7 +98,14 @@ def plain(d):
     return "unset PANDO_CA PANDO_CERT PANDO_KEY; export PANDO_SERVERS=" + ",".join(f"{h.host}:2191" for h in d) + "; "
 
 
-def bootstrap(t, d):
+@pytest.fixture
+def d(t, own_network, hosts):
+    with LightHosts(t.server_class, hosts, t.options.filesystem) as d:
+        yield d
+
+
+@pytest.mark.parametrize("hosts", [3])
+def test_bootstrap(t, d):
     d.install(3, SMALL)
     for cut in cuts(t, d, "prod/bootstrap", True, "[ $(pando status 2>&1 | grep -c 'directory is empty') -ge 3 ]"):
         if not cut.finished:
@@ -101,7 +115,8 @@ def bootstrap(t, d):
                   f"no file to be left that would bootstrap again, {cut}")
 
 
-def restore(t, d):
+@pytest.mark.parametrize("hosts", [3])
+def test_restore(t, d):
     d.install(3, SMALL)
     d.run("prod/bootstrap; pando create /value saved; pando backup --key-file prod/backup.key monday\n"
           "pando set /value old")
@@ -145,12 +160,14 @@ def pulling(t, d, script, ready):
         t.eq((d.directory / "ensemble.conf").read_text(), expected, f"the settings, {cut}")
 
 
-def adoption(t, d):
+@pytest.mark.parametrize("hosts", [2])
+def test_adoption(t, d):
     d.configure_by_hand(settings=SMALL)
     pulling(t, d, f"pando setup prod --pull {d[1].host}", plain(d) + "pando status --strict")
 
 
-def an_outdated_directory(t, d):
+@pytest.mark.parametrize("hosts", [2])
+def test_an_outdated_directory(t, d):
     d.install(2, SMALL)
     d.run("prod/bootstrap; pando cert issue prod app; cp -a prod safe; pando cert revoke prod app\n"
           "pando setup prod --audit --new-backup-key; prod/install; rm -r prod; mv safe prod")
@@ -162,7 +179,8 @@ def adopted(d):
     d.run(f"pando setup prod --pull {d[1].host}; prod/install; {plain(d)} pando create /value kept")
 
 
-def securing(t, d):
+@pytest.mark.parametrize("hosts", [2])
+def test_securing(t, d):
     """test_install_here.py cuts at the steps on a host."""
     adopted(d)
     expected = None
@@ -175,7 +193,8 @@ def securing(t, d):
         expect(t, d.shell("pando whoami"), 0, "CN=admin")
 
 
-def closing_the_plain_ports(t, d):
+@pytest.mark.parametrize("hosts", [2])
+def test_closing_the_plain_ports(t, d):
     adopted(d)
     d.run("pando setup prod --secure")
     before, expected = settings(d), None
@@ -189,29 +208,3 @@ def closing_the_plain_ports(t, d):
         expected = expected or settings(d)
         t.eq((settings(d), value(d)), (expected, "kept"), cut)
         t.ok(d.shell(plain(d) + "pando --timeout 300ms ls /")[0] != 0, f"a plain client, {cut}")
-
-
-def add_options(parser):
-    parser.add_argument("--all", action="store_true", help=f"cut at every step, and not at {SAMPLES} of them")
-    parser.add_argument("--filesystem", choices=power_cut.FILESYSTEMS, default="xfs")
-    parser.add_argument("--flushed", action="store_true", help="flush the journal in the other half of the cuts")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
-    ensemble.enter()
-    if ensemble.uncuttable is not None:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-
-    def on_hosts(t, case, count):
-        with LightHosts(t.server_class, count, t.options.filesystem) as d:
-            case(t, d)
-
-    for case, count in ((bootstrap, 3), (restore, 3), (adoption, 2), (an_outdated_directory, 2), (securing, 2),
-                        (closing_the_plain_ports, 2)):
-        t.run(case.__name__.replace("_", " "), on_hosts, case, count)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,20 @@
-#!/usr/bin/env python3
 """pando setup with running hosts: adopting and securing them, and updating an outdated or lost directory."""
 
 import json
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect  # noqa: E402
-from light_hosts import JudgedHosts  # noqa: E402
+import zkwire
+from command import expect
+from light_hosts import JudgedHosts
+from variants import Variant
+
+OPTIONS = {"long": False}  # the slower cases
+pytestmark = pytest.mark.usefixtures("own_network")
+VARIANTS = [
+    Variant("pull", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("secure", pytest.mark.long, long=True),
+]
 
 HEALTHY = "pando status --strict"
 
@@ -36,7 +38,18 @@ def adopt(t, d, hosts):
     t.eq([keys_in(d.directory), list(d.directory.glob(".pull"))], [set(), []], "keys, and leftovers")
 
 
-def adopting(t, reconfig):
+@pytest.fixture(scope="module")
+def d(t):
+    with JudgedHosts(t.server_class, 3) as d:
+        yield d
+
+
+@pytest.mark.parametrize("reconfig", [
+    pytest.param(True, id="adoption, with a dynamicConfigFile", marks=pytest.mark.when(long=True)),
+    pytest.param(False, id="adoption changes nothing, and a later change keeps each host's own settings",
+                 marks=pytest.mark.when(long=False)),
+])
+def test_adopting(t, reconfig):
     with JudgedHosts(t.server_class, 3) as d:
         d.configure_by_hand(reconfig)
         expect(t, d.shell("pando setup prod --pull"), 2, "name a member")
@@ -56,7 +69,60 @@ def adopting(t, reconfig):
              [True, True, True, False], text)
 
 
-def securing(t, reconfig):
+@pytest.mark.when(long=True)
+def test_standalone(t):
+    """A standalone server is adopted and secured."""
+    with JudgedHosts(t.server_class, 1) as d:
+        (d.root(1) / "etc/pando/pando.conf").write_text("clientPort=2191\n")
+        d.on(1, "systemctl restart pandod")
+        d.until(f"pando -s {d[1].host}:2191 create /kept")
+        before = d.pids(), d.files()
+        d.run(f"pando setup prod --pull {d[1].host}; prod/install")
+        t.eq((d.pids(), d.files()), before, "nothing has changed or restarted")
+        d.run("pando setup prod --secure; pando setup prod --tls-only; prod/install")
+        expect(t, d.shell("pando whoami; pando ls /"), 0, "CN=admin", "kept")
+        # The same, as if it had been secured by hand with the CA in another place.
+        d.on(1, "cd /etc/pando; sed -i '/^#/d' pando.conf; rm .installed*; systemctl restart pandod")
+        before = d.pids(), d.files()
+        d.run(f"mv prod pki; pando setup prod --pull {d[1].host}; cp pki/ca.key prod; pando setup prod; prod/install")
+        t.eq((d.pids(), d.files()), before, "nor has anything changed with TLS")
+        expect(t, (0, d.shell("pando doctor")[1]), 0, "1 of 1 hosts agree")
+        d.run("cp prod/admin.crt old.crt; cp prod/admin.key old.key; pando cert revoke prod admin; prod/install")
+        is_refused(d, [1], 2191)
+
+
+@pytest.mark.when(long=True)
+def test_revoked_by_the_old_guide(t):
+    """A revocation from the old guide survives an outdated copy.
+
+    With openssl and crlFile, on a host that has no revisions, as release 0.6.0 left it."""
+    with JudgedHosts(t.server_class, 1) as d:
+        ca = "openssl ca -config conf -name ca -md sha256 -cert ca.crt -keyfile ca.key"
+        d.run(f"pando setup prod {d[1].host}; pando cert issue prod app; cp -a prod safe; cd prod; touch revoked\n"
+              f"printf '[ca]\\ndatabase=revoked\\n' >conf; {ca} -revoke app.crt; {ca} -gencrl -crldays 99 >crl.pem\n"
+              "rm app.*; printf '%s.crlFile=/etc/pando/crl.pem\\n' ssl ssl.quorum >>ensemble.conf")
+        d.run("pando setup prod; prod/install; prod/bootstrap")
+        d.on(1, "rm /etc/pando/.installed.[fr]*; systemctl restart pandod")
+        d.run("rm -r prod; mv safe prod; pando setup prod --renew; cp prod/app.crt old.crt; cp prod/app.key old.key")
+        expect(t, d.shell("prod/install"), 1, "--pull")
+        expect(t, d.shell("pando setup prod --pull; prod/install"), 0, "app.crt is revoked", ": updated")
+        is_refused(d, [1])
+        for step in "--new-ca", "--renew", "--drop-old-ca":
+            d.run(f"pando setup prod {step}; prod/install")
+        d.until("pando ls /")
+
+
+def is_refused(d, numbers, port=2181):
+    for n in numbers:
+        d.until(f"pando -s {d[n].host}:{port} --cert old.crt --key old.key whoami 2>&1 | grep revoked")
+
+
+@pytest.mark.when(long=True)
+@pytest.mark.parametrize("reconfig", [
+    pytest.param(False, id="securing keeps a session, without reconfig"),
+    pytest.param(True, id="securing keeps a session, with reconfig"),
+])
+def test_securing(t, reconfig):
     with JudgedHosts(t.server_class, 3) as d:
         d.configure_by_hand(reconfig)
         address = d[1].host, 2191
@@ -91,32 +157,8 @@ def securing(t, reconfig):
               (f["check"] == "setup" or "TLS" in f["message"] or "peer port" in f["message"])], [], "doctor")
 
 
-def standalone(t):
-    with JudgedHosts(t.server_class, 1) as d:
-        (d.root(1) / "etc/pando/pando.conf").write_text("clientPort=2191\n")
-        d.on(1, "systemctl restart pandod")
-        d.until(f"pando -s {d[1].host}:2191 create /kept")
-        before = d.pids(), d.files()
-        d.run(f"pando setup prod --pull {d[1].host}; prod/install")
-        t.eq((d.pids(), d.files()), before, "nothing has changed or restarted")
-        d.run("pando setup prod --secure; pando setup prod --tls-only; prod/install")
-        expect(t, d.shell("pando whoami; pando ls /"), 0, "CN=admin", "kept")
-        # The same, as if it had been secured by hand with the CA in another place.
-        d.on(1, "cd /etc/pando; sed -i '/^#/d' pando.conf; rm .installed*; systemctl restart pandod")
-        before = d.pids(), d.files()
-        d.run(f"mv prod pki; pando setup prod --pull {d[1].host}; cp pki/ca.key prod; pando setup prod; prod/install")
-        t.eq((d.pids(), d.files()), before, "nor has anything changed with TLS")
-        expect(t, (0, d.shell("pando doctor")[1]), 0, "1 of 1 hosts agree")
-        d.run("cp prod/admin.crt old.crt; cp prod/admin.key old.key; pando cert revoke prod admin; prod/install")
-        is_refused(d, [1], 2191)
-
-
-def is_refused(d, numbers, port=2181):
-    for n in numbers:
-        d.until(f"pando -s {d[n].host}:{port} --cert old.crt --key old.key whoami 2>&1 | grep revoked")
-
-
-def outdated(t, d):
+def test_outdated(t, d):
+    """Directory: an outdated one is updated, and a revoked key stays revoked."""
     d.run(f"pando setup prod {' '.join(host.host for host in d)}; prod/install; prod/bootstrap\n"
           "pando cert issue prod app; cp prod/app.crt old.crt; cp prod/app.key old.key; cp -a prod safe")
     (d.root(1) / "down").touch()
@@ -137,25 +179,9 @@ def outdated(t, d):
     is_refused(d, (1, 2, 3))
 
 
-def revoked_by_the_old_guide(t):
-    """With openssl and crlFile, on a host that has no revisions, as release 0.6.0 left it."""
-    with JudgedHosts(t.server_class, 1) as d:
-        ca = "openssl ca -config conf -name ca -md sha256 -cert ca.crt -keyfile ca.key"
-        d.run(f"pando setup prod {d[1].host}; pando cert issue prod app; cp -a prod safe; cd prod; touch revoked\n"
-              f"printf '[ca]\\ndatabase=revoked\\n' >conf; {ca} -revoke app.crt; {ca} -gencrl -crldays 99 >crl.pem\n"
-              "rm app.*; printf '%s.crlFile=/etc/pando/crl.pem\\n' ssl ssl.quorum >>ensemble.conf")
-        d.run("pando setup prod; prod/install; prod/bootstrap")
-        d.on(1, "rm /etc/pando/.installed.[fr]*; systemctl restart pandod")
-        d.run("rm -r prod; mv safe prod; pando setup prod --renew; cp prod/app.crt old.crt; cp prod/app.key old.key")
-        expect(t, d.shell("prod/install"), 1, "--pull")
-        expect(t, d.shell("pando setup prod --pull; prod/install"), 0, "app.crt is revoked", ": updated")
-        is_refused(d, [1])
-        for step in "--new-ca", "--renew", "--drop-old-ca":
-            d.run(f"pando setup prod {step}; prod/install")
-        d.until("pando ls /")
-
-
-def lost(t, d):
+@pytest.mark.when(long=True)
+def test_lost(t, d):
+    """Directory: a lost one is made again, and gets a new CA."""
     d.until(HEALTHY)
     d.run("pando members --remove 3; mv prod first")
     d.run(f"pando setup prod {d[1].host}")
@@ -173,28 +199,3 @@ def lost(t, d):
     t.eq((d.directory / "ca.crt").read_text().count("BEGIN"), 1, "CAs")
     t.eq(d.pids(), before, "no restart")
     d.until(f"pando -s {d[1].host},{d[2].host} --linearizable ls /")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--long", action="store_true", help="the slower cases")))
-    ensemble.enter()
-    if ensemble.uncuttable is not None:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    if t.options.long:
-        t.run("adoption, with a dynamicConfigFile", adopting, True)
-        t.run("a standalone server is adopted and secured", standalone)
-        t.run("a revocation from the old guide survives an outdated copy", revoked_by_the_old_guide)
-        for reconfig in False, True:
-            t.run(f"securing keeps a session, {'with' if reconfig else 'without'} reconfig", securing, reconfig)
-    else:
-        t.run("adoption changes nothing, and a later change keeps each host's own settings", adopting, False)
-    with JudgedHosts(t.server_class, 3) as d:
-        t.run("directory: an outdated one is updated, and a revoked key stays revoked", outdated, d)
-        if t.options.long:
-            t.run("directory: a lost one is made again, and gets a new CA", lost, d)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """The setup directories that releases have written, in tests/proc/released, keep working and keep their revocations.
 
 --record VERSION writes one with PANDO_TOOL, and needs faketime."""
 
-import pathlib
 import shlex
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import releases  # noqa: E402
-from command import expect  # noqa: E402
-from light_hosts import LightHosts  # noqa: E402
+import releases
+from command import expect
+from light_hosts import LightHosts
+
+pytestmark = [pytest.mark.no_asan, pytest.mark.usefixtures("own_network")]
 
 VERSIONS = list(releases.COMMITS)[list(releases.COMMITS).index("0.7.0"):]
 # The certificates are valid from 2020 to 2118, so that no clock finds them too new or too old.
@@ -38,7 +34,9 @@ def admits(d, revoked):
     d.until("pando --cert old.crt --key old.key whoami" + " 2>&1 | grep revoked" * (not revoked))
 
 
-def keeps_working(t, version):
+@pytest.mark.when(is_recording=False)
+@pytest.mark.parametrize("version", VERSIONS)
+def test_keeps_working(t, version):
     with LightHosts(t.server_class, 1) as d:
         etc, files = d.root(1) / "etc/pando", d.directory / "hosts" / d[1].host
         d.run("tar -xf " + archive(version))
@@ -77,7 +75,9 @@ def keeps_working(t, version):
         t.eq((d.pids(), {path: path.read_bytes() for path in keys}), (before, keys), "the server, and the keys")
 
 
-def knows_what_has_changed_on_a_host(t, version):
+@pytest.mark.when(is_recording=False)
+@pytest.mark.parametrize("version", VERSIONS)
+def test_knows_what_has_changed_on_a_host(t, version):
     with LightHosts(t.server_class, 1) as d:
         etc = d.root(1) / "etc/pando"
         d.run("tar -xf " + archive(version))
@@ -88,20 +88,7 @@ def knows_what_has_changed_on_a_host(t, version):
         t.eq((etc / "server.crt").read_text(), renewed, "the certificate")
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda p: p.add_argument("--record", metavar="VERSION")))
-    ensemble.enter()
-    if ensemble.uncuttable is not None:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    if t.options.record:
-        with LightHosts(t.server_class, 1) as d:
-            d.run(RECORD.format(host=d[1].host, archive=archive(t.options.record)))
-        return
-    for version in VERSIONS:
-        for case in keeps_working, knows_what_has_changed_on_a_host:
-            t.run(f"the directory of {version} {case.__name__.replace('_', ' ')}", case, version)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(is_recording=True)
+def test_record(t):
+    with LightHosts(t.server_class, 1) as d:
+        t.checked(d.run, RECORD.format(host=d[1].host, archive=archive(t.options.record)))

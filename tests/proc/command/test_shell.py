@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pando shell as somebody uses it: on a terminal, with Tab, Ctrl-C, changes that are told while a line is being typed,
 and a server that comes back."""
 
@@ -6,20 +5,25 @@ import os
 import pathlib
 import signal
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL, expect, pando  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import pandotest
+from command import TOOL, expect, pando
+from terminal import Terminal
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan]
 
 PATIENCE = 300
 
 
-def terminal(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({"4lw.commands.whitelist": "*"}) as server:
+        yield server
+
+
+def test_terminal(t, server):
     history = os.path.join(server.folder, "history")
     env = dict(os.environ, PANDO_SERVERS=server.hosts, PANDO_HISTORY=history, TERM="xterm", TZ="UTC",
                HOME=server.folder, LC_ALL="C.UTF-8")
@@ -116,7 +120,7 @@ def terminal(t, server):
     t.ok("whoami" in lines and "secret" not in lines, "a history without passwords: %r" % lines)
 
 
-def script(t, server):
+def test_script(t, server):
     """Lines from a pipe; the status is that of the last command before quit."""
     env = dict(os.environ, PANDO_SERVERS=server.hosts, PANDO_HISTORY="")
     text = b"create -e /mine x\nls /\nget /none\nquit\ncreate /never\n"
@@ -129,21 +133,7 @@ def script(t, server):
     t.ok("mine" not in names and "never" not in names, "the session ended: %r" % names)
 
 
-def relative_paths(t, server):
-    def run(*lines):
-        script_file = pathlib.Path(server.folder, "script")
-        script_file.write_text("".join(line + "\n" for line in lines))
-        return pando(server, "shell", script_file)
-    expect(t, run("create -p /cd/a/b", "get cd"), 2, "paths must begin with /")
-    t.eq(run("cd cd/a", "pwd", "ls", "create ../c x", "get .././c", "create -s b/", "cd ../../..", "pwd"),
-         (0, "/cd/a\nb\n/cd/c\nx/cd/a/b/0000000000\n/\n"), "a walk")
-    expect(t, run("cd /cd", "cd missing", "pwd"), 3, "stopped at line 2")
-    expect(t, run("cd /cd", "delete -r ''"), 2, "paths must begin with /")
-    t.ok(run("cd /cd", "get /cd/a/../c")[0] != 0, "an absolute path is taken as it is")
-    expect(t, run("cd /cd", "delete c 7"), 5)
-
-
-def reads_on(t, server):
+def test_reads_on(t, server):
     """A command that reads standard input gets the rest of it: a multi in a script is one change, or none."""
     env = dict(os.environ, PANDO_SERVERS=server.hosts, PANDO_HISTORY="")
     with server.client() as client:
@@ -155,7 +145,7 @@ def reads_on(t, server):
         t.eq(client.must("get", "/one")[0], b"ls /\n", "the rest")
 
 
-def connects(t, server):
+def test_connects(t, server):
     """`connect` alone begins a new session with the same servers; what are no servers costs no session."""
     env = dict(os.environ, PANDO_SERVERS="127.0.0.1:1", PANDO_HISTORY="")
     text = ("connect %s\nconnect\nconnect\ncreate -e /kept x\nconnect rubbish:x\nget /kept\n" % server.hosts).encode()
@@ -165,7 +155,7 @@ def connects(t, server):
     t.ok(b"expected HOST:PORT" in done.stderr, "what is wrong: %r" % done.stderr)
 
 
-def one_line(t, server):
+def test_one_line(t, server):
     """What is said of one line does not hold for the next."""
     env = dict(os.environ, PANDO_SERVERS="127.0.0.1:1", PANDO_HISTORY="")
     done = subprocess.run([TOOL, "--timeout", "1s", "shell"], input=b"version -o json --timeout 1ms\nls /\n", env=env,
@@ -173,7 +163,7 @@ def one_line(t, server):
     t.ok(b"127.0.0.1:1 for 1 s" in done.stderr, "its patience: %r" % done.stderr)
 
 
-def nobody_answers(t, server):
+def test_nobody_answers(t, server):
     """Who waits at a terminal learns for what."""
     env = dict(os.environ, PANDO_SERVERS="127.0.0.1:1", PANDO_HISTORY="", TERM="xterm")
     term = Terminal([TOOL, "ls", "/"], env)
@@ -182,7 +172,7 @@ def nobody_answers(t, server):
     t.eq(term.wait(), -signal.SIGINT, "status")
 
 
-def lines(t, server):
+def test_lines(t, server):
     """On a terminal that is narrow, columns stay columns, and what is too long for a line takes no second one."""
     names = ["aaaa", "\u00e4\u00e4", "\u00e9\u00e9", "\u00f6\u00f6", "\u00fc\u00fc"]
     with server.client() as client:
@@ -201,7 +191,21 @@ def lines(t, server):
     t.eq(term.wait(), 143, "top is told to end")
 
 
-def small_commands(t, server):
+def test_relative_paths(t, server):
+    def run(*lines):
+        script_file = pathlib.Path(server.folder, "script")
+        script_file.write_text("".join(line + "\n" for line in lines))
+        return pando(server, "shell", script_file)
+    expect(t, run("create -p /cd/a/b", "get cd"), 2, "paths must begin with /")
+    t.eq(run("cd cd/a", "pwd", "ls", "create ../c x", "get .././c", "create -s b/", "cd ../../..", "pwd"),
+         (0, "/cd/a\nb\n/cd/c\nx/cd/a/b/0000000000\n/\n"), "a walk")
+    expect(t, run("cd /cd", "cd missing", "pwd"), 3, "stopped at line 2")
+    expect(t, run("cd /cd", "delete -r ''"), 2, "paths must begin with /")
+    t.ok(run("cd /cd", "get /cd/a/../c")[0] != 0, "an absolute path is taken as it is")
+    expect(t, run("cd /cd", "delete c 7"), 5)
+
+
+def test_small_commands(t, server):
     for line, status in ("set", 0), ("wait -w 100ms", 10), ("lift", 0), ("wait", 0):
         expect(t, pando(server, "barrier", *line.split(), "/gate"), status)
     expect(t, pando(server, "sync"), 0)
@@ -210,17 +214,3 @@ def small_commands(t, server):
     t.ok("created" in done.stdout, "the watch's event: " + done.stdout)
     t.ok("\x1b" not in done.stdout, "clear leaves a pipe alone")
     t.eq(done.stderr.count("no such node"), 1, "the node ends with its session: " + done.stderr)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server({"4lw.commands.whitelist": "*"}) as server:
-        for test in (terminal, script, reads_on, connects, one_line, nobody_answers, lines, relative_paths,
-                     small_commands):
-            runner.run(test.__name__, test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

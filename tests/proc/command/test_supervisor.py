@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pando lock, elect and semaphore when one of their processes is killed or suspended, through outages, and with the
 options for long-running jobs."""
 
@@ -12,15 +11,27 @@ import subprocess
 import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from jobs import (  # noqa: E402
-    SESSION, SETTINGS, alive, children, default_signals, descendants, is_held_by_tracer, lose, parent, pauses,
-    process_name, state, until)
-from proxy import Proxy  # noqa: E402
+import pandotest
+import pidfds
+from command import NO_SERVER, PATIENCE, TOOL, Tool, environment
+from jobs import (
+    SESSION,
+    SETTINGS,
+    alive,
+    children,
+    default_signals,
+    descendants,
+    is_held_by_tracer,
+    lose,
+    parent,
+    pauses,
+    process_name,
+    state,
+    until,
+)
+from proxy import Proxy
 
 SHORT = ["--session", "4s"]
 TERMINATED, KILLED = 128 + signal.SIGTERM, 128 + signal.SIGKILL
@@ -65,7 +76,7 @@ class Holder:
     def __exit__(self, *_):
         for pidfd in self.pidfds:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+                pidfds.send_signal(pidfd, signal.SIGKILL)
             os.close(pidfd)
         self.process.kill()
         self.process.stdin.close()
@@ -79,7 +90,7 @@ class Holder:
 
     def pids(self):
         pids = [int(word) for word in self.line().split()]
-        self.pidfds += map(os.pidfd_open, pids)
+        self.pidfds += map(pidfds.of, pids)
         return pids
 
     def rest(self):
@@ -105,7 +116,33 @@ def supervisors(holder, command):
     return {"pando": holder.pid, "witness": parent(watchdog), "watchdog": watchdog}
 
 
-def killing_any_process_ends_the_job_first(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+@pytest.fixture
+def as_root():
+    if os.geteuid() != 0:
+        pandotest.lacks_privilege("a job that changes its user needs root")
+
+
+@pytest.fixture
+def pid_namespaces():
+    if subprocess.run(["unshare", "-pf", "--mount-proc", "true"], check=False).returncode != 0:
+        pandotest.lacks_privilege("another kind of /proc needs the right to create namespaces")
+
+
+@pytest.fixture
+def gvisor():
+    if not shutil.which("runsc"):
+        pandotest.skip("runsc is not installed")
+    if subprocess.run([*GVISOR, "true"], check=False).returncode != 0:
+        pandotest.lacks_privilege("gVisor may not run here")
+
+
+def test_killing_any_process_ends_the_job_first(t, server):
     three = "witness", "watchdog", "pando"
     cases = [("command",), ("group",), *itertools.combinations(three, 1), *itertools.combinations(three, 2)]
     with contextlib.ExitStack() as stack:
@@ -126,7 +163,7 @@ def killing_any_process_ends_the_job_first(t, server):
             t.eq(process.rest(), ["held"], f"after killing {victims}")
 
 
-def helpers_do_not_look_like_pando(t, server):
+def test_helpers_do_not_look_like_pando(t, server):
     with Holder(server, "lock", "/names", *SLEEPER) as holder:
         pids = supervisors(holder, *holder.pids())
         for role, name in itertools.product(("witness", "watchdog"), ("comm", "cmdline")):
@@ -143,7 +180,7 @@ def suspend(holder, job, kill=os.kill, sig=signal.SIGSTOP):
     until("a suspended job", lambda: all(state(pid) in ("T", None) for pid in job))
 
 
-def the_job_is_suspended_with_pando(t, server):
+def test_the_job_is_suspended_with_pando(t, server):
     with Holder(server, "lock", "/suspended", *WITH_WORKER) as holder:
         job = holder.pids()
         for kill, sig in itertools.product((os.kill, os.killpg), (signal.SIGSTOP, signal.SIGTSTP)):
@@ -157,23 +194,7 @@ def the_job_is_suspended_with_pando(t, server):
         t.eq([pid for pid in job if alive(pid)], [], "survivors")
 
 
-def a_resumed_job_waits_until_the_lock_is_checked(t, server):
-    threaded = "import os, threading; threading.Thread(target=lambda: (print(os.getpid()), print(input()))).start()"
-    for lost, outcome in (False, (0, ["ran"])), (True, (KILLED, [])):
-        with Holder(server, "lock", "/resumed", "--", sys.executable, "-uc", threaded) as holder:
-            job, = holder.pids()
-            os.killpg(holder.pid, signal.SIGTSTP)
-            threads = os.listdir(f"/proc/{job}/task")
-            until("a held job", lambda threads=threads: all(is_held_by_tracer(int(tid)) for tid in threads))
-            os.write(holder.process.stdin.fileno(), b"ran\n")
-            os.kill(job, signal.SIGCONT)  # as if `fg` had reached the job long before pando
-            if lost:
-                lose(server, "/resumed")
-            os.kill(holder.pid, signal.SIGCONT)
-            t.eq((holder.wait(), holder.rest()), outcome, f"lost: {lost}")
-
-
-def a_suspended_job_dies_before_the_expiry(t, server):
+def test_a_suspended_job_dies_before_the_expiry(t, server):
     with Holder(server, "lock", *SHORT, "--lost-status", "75", "/expiring", *WITH_WORKER) as holder:
         job = holder.pids()
         os.killpg(holder.pid, signal.SIGSTOP)
@@ -191,7 +212,7 @@ def a_suspended_job_dies_before_the_expiry(t, server):
         t.ok("lock lost" in holder.err.text() and "keeps running" not in holder.err.text(), holder.err.text())
 
 
-def a_stopped_process_is_not_resumed_after_a_loss(t, server):
+def test_a_stopped_process_is_not_resumed_after_a_loss(t, server):
     with Holder(server, "lock", "/late", "--", "sh", "-c", "trap : TERM; echo $$; kill -STOP $$; echo late") as holder:
         job, = holder.pids()
         until("a suspended job", lambda: state(job) == "T")
@@ -199,7 +220,7 @@ def a_stopped_process_is_not_resumed_after_a_loss(t, server):
         t.eq((holder.wait(), holder.rest()), (KILLED, []), "status and output")
 
 
-def sigterm_arrives_once(t, server):
+def test_sigterm_arrives_once(t, server):
     for kill, inner in itertools.product((os.kill, os.killpg), ([], ["--", TOOL, "lock", "/inner"])):
         with Holder(server, "lock", "/once", *inner, *LISTENER) as holder:
             holder.pids()
@@ -207,7 +228,7 @@ def sigterm_arrives_once(t, server):
             t.eq((holder.wait(), holder.rest()), (0, ["SIGTERM"]), f"{kill.__name__} {inner}")
 
 
-def sigint_stops_the_job(t, server):
+def test_sigint_stops_the_job(t, server):
     for words in ["lock", "/int"], ["barrier", "join", "/party", "1"], ["service", "register", "/services", "a", "1"]:
         with Holder(server, *words, *SLEEPER) as holder:
             job, = holder.pids()
@@ -215,7 +236,7 @@ def sigint_stops_the_job(t, server):
             t.eq((holder.wait(), alive(job)), (-signal.SIGINT, False), words[0])
 
 
-def signals_are_forwarded(t, server):
+def test_signals_are_forwarded(t, server):
     words = "elect", "--forward", "hup,SIGUSR2", "/forward", *LISTENER
     for kill, sig in (os.kill, signal.SIGHUP), (os.killpg, signal.SIGHUP), (os.killpg, signal.SIGINT):
         with Holder(server, *words) as holder:
@@ -233,7 +254,7 @@ def signals_are_forwarded(t, server):
             t.eq(standby.rest(), ["leads"], "a standby ignores it")
 
 
-def inherited_children_are_left_alone(t, server):
+def test_inherited_children_are_left_alone(t, server):
     job = "trap 'echo cleaned; exit' TERM; echo $$; while :; do sleep 0.05; done"
     logged = "bash", "-c", 'exec "$@" > >(cat; echo logged)', "-"
     for cause in "revoke", "witness", "watchdog":
@@ -246,33 +267,7 @@ def inherited_children_are_left_alone(t, server):
             t.eq(holder.rest(), ["cleaned", "logged"], cause)
 
 
-def a_process_of_another_user_keeps_the_lock(t, server):
-    with Holder(server, "lock", "--grace", "0", "/user", "--", "sh", "-c",
-                "setpriv --reuid 65534 sh -c 'echo $$ $PPID; exec sleep 10000'; true",
-                prefix=("setpriv", "--bounding-set", "-kill")) as holder:
-        worker, command = holder.pids()
-        Tool(t, server).fails(0, "has not been released", "revoke", "/user")
-        holder.says(f"cannot signal process {worker} (")
-        holder.says("Operation not permitted")
-        until("the command's end", lambda: not alive(command))
-        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/user", "--", "true")
-        os.kill(worker, signal.SIGKILL)
-        t.eq((holder.wait(), children(server, "/user")), (TERMINATED, []), "released after its end")
-
-
-def wait_all(t, server):
-    with Holder(server, "lock", "--wait-all", "--forward", "HUP", "/all", "--", "sh", "-c",
-                "sleep 10000 & echo $$ $!; read x; exit 3") as holder:
-        command, daemon = holder.pids()
-        holder.process.stdin.close()
-        until("the command's end", lambda: state(command) is None)
-        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/all", "--", "true")
-        t.ok(alive(daemon), "the daemon runs on")
-        os.kill(holder.pid, signal.SIGHUP)
-        t.eq(holder.wait(), 3, "the command's status, once the signal has ended the daemon")
-
-
-def descendants_keep_the_lock(t, server):
+def test_descendants_keep_the_lock(t, server):
     with Holder(server, "lock", "/behind", "--", "sh", "-c", "nohup sleep 10000 & echo $!") as holder:
         worker, = holder.pids()
         holder.says(f"descendants run: {worker} (sleep); to leave them running without the lock, start them with "
@@ -282,7 +277,23 @@ def descendants_keep_the_lock(t, server):
         t.eq((holder.wait(), len(holder.err.lines)), (0, 1), "the command's status, and one message")
 
 
-def a_service_may_be_a_daemon(t, server):
+def test_descendants_of_a_failure_are_stopped(t, server):
+    with Holder(server, "lock", "--grace", "100ms", "/failed", "--", "sh", "-c",
+                "sleep 10000 & echo $!; read x; exit 3") as holder:
+        pids = holder.pids()
+        with successor(server, "/failed", pids) as next_holder:
+            holder.process.stdin.close()
+            t.eq((holder.wait(), next_holder.rest()), (3, ["held"]), "the status, and nothing runs on")
+        holder.says(f"descendants are stopped: {pids[0]} (sleep)")
+
+
+def test_descendants_can_be_left(t, server):
+    with Holder(server, "lock", "--no-wait-all", "/left", "--", "sh", "-c", "sleep 10000 & echo $!") as holder:
+        helper, = holder.pids()
+        t.eq((holder.wait(), children(server, "/left"), alive(helper)), (0, [], True), "released while it runs")
+
+
+def test_a_service_may_be_a_daemon(t, server):
     for words in ("elect /s", "lock --again /s", "lock --check true /s", "lock --forward HUP /s", "lock --wait-all /s",
                   "semaphore --slot /s 1"):
         with Holder(server, *words.split(), *WITH_DAEMON) as holder:
@@ -295,7 +306,7 @@ def a_service_may_be_a_daemon(t, server):
                 t.eq(next_holder.rest(), ["held"], words)
 
 
-def daemons_are_named(t, server):
+def test_daemons_are_named(t, server):
     for options, count in ([], 1), (["-q"], 0), (["--no-wait-all"], 0):
         with Holder(server, "lock", *options, "/named", *WITH_DAEMON) as holder:
             daemon, = holder.pids()
@@ -306,7 +317,7 @@ def daemons_are_named(t, server):
             t.eq(holder.err.text().count(f"run on without the lock: {daemon} ("), count, f"{options}")
 
 
-def a_late_setsid_is_noticed(t, server):
+def test_a_late_setsid_is_noticed(t, server):
     job = "exec 3<&0; (read x <&3; exec setsid sleep 10000) & echo $$; echo $!"
     with Holder(server, "lock", "/late-daemon", "--", "sh", "-c", job) as holder:
         command, (daemon,) = int(holder.line()), holder.pids()
@@ -316,7 +327,7 @@ def a_late_setsid_is_noticed(t, server):
         t.eq((holder.wait(), alive(daemon)), (0, True), "the status, and the daemon")
 
 
-def a_nested_lock_hides_no_daemon(t, server):
+def test_a_nested_lock_hides_no_daemon(t, server):
     with Holder(server, "lock", "/outer", "--", TOOL, "lock", "/inner", *WITH_DAEMON) as holder:
         daemon, = holder.pids()
         until("an orphan", lambda: process_name(parent(daemon)) == "job-watchdog")
@@ -324,28 +335,7 @@ def a_nested_lock_hides_no_daemon(t, server):
         t.eq((holder.wait(), alive(daemon)), (TERMINATED, True), "the status, and the daemon")
 
 
-def a_nested_elect_keeps_its_daemon(t, server):
-    job = """setsid -f sh -c 'trap "" TERM; echo $$; exec sleep 10000'"""
-    with Holder(server, "lock", "--grace", "100ms", "/around", "--", TOOL, "elect", "/within", "--", "sh", "-c",
-                job) as holder:
-        daemon, = holder.pids()
-        until("an orphan", lambda: process_name(parent(daemon)) == "job-watchdog")
-        lose(server, "/around")
-        holder.wait()
-        t.ok(not alive(daemon), "the service does not outlast both locks")
-
-
-def a_worker_leaves_no_step_behind(t, server):
-    Tool(t, server).must("queue", "put", "/left", "one")
-    with Holder(server, "queue", "take", "/left", "--", "sh", "-c",
-                "trap 'exit 1' TERM; sleep 10000 & echo $!; wait") as holder:
-        step, = holder.pids()
-        holder.process.terminate()
-        holder.wait()
-        t.ok(not alive(step), "the item is back, so nobody may work on it")
-
-
-def a_child_with_a_session_does_not_escape(t, server):
+def test_a_child_with_a_session_does_not_escape(t, server):
     causes = {"SIGTERM": lambda holder, _: os.kill(holder.pid, signal.SIGTERM),
               "SIGTERM for the group": lambda holder, _: os.killpg(holder.pid, signal.SIGTERM),
               "Ctrl-C": lambda holder, _: os.killpg(holder.pid, signal.SIGINT),
@@ -364,38 +354,7 @@ def a_child_with_a_session_does_not_escape(t, server):
             t.ok(not alive(child), cause)
 
 
-def await_surveys(command):
-    watchdog = parent(command)
-    mark = pauses(watchdog)
-    until("two looks at the job", lambda: pauses(watchdog) > mark + 4)
-
-
-def a_step_that_is_cut_short_does_not_escape(t, server):
-    """The command ends the step's shell, as su does, or only the process that waits for it."""
-    step = "sh -c 'echo $PPID $$; exec sleep 10000'; true"
-    for start, status in ("setsid", 3), ("setsid -fw", 124), ("setsid -fw", KILLED):
-        job = f'echo $$; {start} sh -c "$0" & read x; kill $!; wait; exit {status}'
-        with Holder(server, "lock", "--grace", "100ms", "/cut", "--", "sh", "-c", job, step) as holder:
-            (command,), pids = holder.pids(), holder.pids()
-            await_surveys(command)
-            with successor(server, "/cut", pids) as next_holder:
-                holder.process.stdin.close()
-                t.eq((holder.wait(), next_holder.rest()), (status, ["held"]), f"{start}, status {status}")
-
-
-def a_failure_spares_daemons_that_were_seen(t, server):
-    daemon = "sh -c 'echo $$; exec sleep 10000'"
-    jobs = {"its starter waits, as pg_ctl does": f"setsid -fw {daemon} & read x; kill $!; wait; exit 3",
-            "a double fork leaves a zombie": 'setsid sh -c "$0 &" & exec grep -q never'}
-    for name, job in jobs.items():
-        with Holder(server, "lock", "--grace", "100ms", "/seen", "--", "sh", "-c", "echo $$; " + job, daemon) as holder:
-            (command,), (pid,) = holder.pids(), holder.pids()
-            await_surveys(command)
-            holder.process.stdin.close()
-            t.eq((holder.wait() != 0, alive(pid)), (True, True), name)
-
-
-def the_rest_of_a_failed_job_may_finish(t, server):
+def test_the_rest_of_a_failed_job_may_finish(t, server):
     for end, status in ("exit 3", 3), ("kill -9 $$", KILLED):
         job = f"exec 3<&0 > >(read x; echo $x; read x <&3; echo mailed); echo $$; {end}"
         with Holder(server, "lock", "--grace", "10m", "/mailer", "--", "bash", "-c", job) as holder:
@@ -406,7 +365,7 @@ def the_rest_of_a_failed_job_may_finish(t, server):
             t.eq((holder.wait(), holder.rest()), (status, ["mailed"]), end)
 
 
-def a_worker_finishes_its_step(t, server):
+def test_a_worker_finishes_its_step(t, server):
     os.mkfifo(gate := os.path.join(server.folder, "gate"))
     Tool(t, server).must("queue", "put", "/steps", "one", "two")
     job = f"trap 'echo told' TERM; sh -c 'echo $PPID; read x <{gate}; echo done'; exit 0"
@@ -421,24 +380,59 @@ def a_worker_finishes_its_step(t, server):
     t.eq(len(children(server, "/steps/entries")), 1, "the items that are left")
 
 
-def a_second_signal_stops_the_step(t, server):
-    Tool(t, server).must("queue", "put", "/twice", "item")
-    for trap, status in ("exit 1", 1), (":", TERMINATED):
-        job = f"trap '{trap}' TERM; sh -c 'echo $PPID $$; exec sleep 10000'; exit 0"
-        with Holder(server, "queue", "take", "/twice", "--", "sh", "-c", job) as holder:
-            shell, step = holder.pids()
-            until("a waiting shell", lambda: state(shell) == "S")
-            mark = pauses(shell)
-            holder.process.terminate()
-            until("the first signal", lambda: pauses(shell) > mark)
-            t.ok(alive(step), "the step goes on")
-            time.sleep(2.2)  # signals within 2 s are one request
-            holder.process.terminate()
-            t.eq((holder.wait(), alive(step)), (status, False), "the status, and the step")
-        t.eq(len(children(server, "/twice/entries")), 1, "the item is not done")
+def test_a_nested_elect_keeps_its_daemon(t, server):
+    job = """setsid -f sh -c 'trap "" TERM; echo $$; exec sleep 10000'"""
+    with Holder(server, "lock", "--grace", "100ms", "/around", "--", TOOL, "elect", "/within", "--", "sh", "-c",
+                job) as holder:
+        daemon, = holder.pids()
+        until("an orphan", lambda: process_name(parent(daemon)) == "job-watchdog")
+        lose(server, "/around")
+        holder.wait()
+        t.ok(not alive(daemon), "the service does not outlast both locks")
 
 
-def only_a_lost_item_has_a_deadline(t, server):
+def await_surveys(command):
+    watchdog = parent(command)
+    mark = pauses(watchdog)
+    until("two looks at the job", lambda: pauses(watchdog) > mark + 4)
+
+
+def test_a_worker_leaves_no_step_behind(t, server):
+    Tool(t, server).must("queue", "put", "/left", "one")
+    with Holder(server, "queue", "take", "/left", "--", "sh", "-c",
+                "trap 'exit 1' TERM; sleep 10000 & echo $!; wait") as holder:
+        step, = holder.pids()
+        holder.process.terminate()
+        holder.wait()
+        t.ok(not alive(step), "the item is back, so nobody may work on it")
+
+
+def test_a_step_that_is_cut_short_does_not_escape(t, server):
+    """The command ends the step's shell, as su does, or only the process that waits for it."""
+    step = "sh -c 'echo $PPID $$; exec sleep 10000'; true"
+    for start, status in ("setsid", 3), ("setsid -fw", 124), ("setsid -fw", KILLED):
+        job = f'echo $$; {start} sh -c "$0" & read x; kill $!; wait; exit {status}'
+        with Holder(server, "lock", "--grace", "100ms", "/cut", "--", "sh", "-c", job, step) as holder:
+            (command,), pids = holder.pids(), holder.pids()
+            await_surveys(command)
+            with successor(server, "/cut", pids) as next_holder:
+                holder.process.stdin.close()
+                t.eq((holder.wait(), next_holder.rest()), (status, ["held"]), f"{start}, status {status}")
+
+
+def test_a_failure_spares_daemons_that_were_seen(t, server):
+    daemon = "sh -c 'echo $$; exec sleep 10000'"
+    jobs = {"its starter waits, as pg_ctl does": f"setsid -fw {daemon} & read x; kill $!; wait; exit 3",
+            "a double fork leaves a zombie": 'setsid sh -c "$0 &" & exec grep -q never'}
+    for name, job in jobs.items():
+        with Holder(server, "lock", "--grace", "100ms", "/seen", "--", "sh", "-c", "echo $$; " + job, daemon) as holder:
+            (command,), (pid,) = holder.pids(), holder.pids()
+            await_surveys(command)
+            holder.process.stdin.close()
+            t.eq((holder.wait() != 0, alive(pid)), (True, True), name)
+
+
+def test_only_a_lost_item_has_a_deadline(t, server):
     """The second worker's deadline begins after the first was told to stop, so it serves as the clock."""
     worker = ("import os, signal as s; s.pthread_sigmask(s.SIG_BLOCK, {s.SIGTERM}); print(os.getpid())\n"
               "while s.sigwait({s.SIGTERM}): print('told')")
@@ -459,7 +453,7 @@ def only_a_lost_item_has_a_deadline(t, server):
         t.eq(patient.wait(), TERMINATED, "its status")
 
 
-def a_wrapped_worker_gets_sigterm_once(t, server):
+def test_a_wrapped_worker_gets_sigterm_once(t, server):
     Tool(t, server).must("queue", "put", "/wrapped", "item")
     for kill in os.kill, os.killpg:
         with Holder(server, "queue", "take", "/wrapped", "--", "sh", "-c", '"$@"; true', *LISTENER) as holder:
@@ -468,29 +462,36 @@ def a_wrapped_worker_gets_sigterm_once(t, server):
             t.eq((holder.wait(), holder.rest()), (TERMINATED, ["SIGTERM"]), kill.__name__)
 
 
-def descendants_of_a_failure_are_stopped(t, server):
-    with Holder(server, "lock", "--grace", "100ms", "/failed", "--", "sh", "-c",
-                "sleep 10000 & echo $!; read x; exit 3") as holder:
-        pids = holder.pids()
-        with successor(server, "/failed", pids) as next_holder:
-            holder.process.stdin.close()
-            t.eq((holder.wait(), next_holder.rest()), (3, ["held"]), "the status, and nothing runs on")
-        holder.says(f"descendants are stopped: {pids[0]} (sleep)")
+def test_a_second_signal_stops_the_step(t, server):
+    Tool(t, server).must("queue", "put", "/twice", "item")
+    for trap, status in ("exit 1", 1), (":", TERMINATED):
+        job = f"trap '{trap}' TERM; sh -c 'echo $PPID $$; exec sleep 10000'; exit 0"
+        with Holder(server, "queue", "take", "/twice", "--", "sh", "-c", job) as holder:
+            shell, step = holder.pids()
+            until("a waiting shell", lambda: state(shell) == "S")
+            mark = pauses(shell)
+            holder.process.terminate()
+            until("the first signal", lambda: pauses(shell) > mark)
+            t.ok(alive(step), "the step goes on")
+            time.sleep(2.2)  # signals within 2 s are one request
+            holder.process.terminate()
+            t.eq((holder.wait(), alive(step)), (status, False), "the status, and the step")
+        t.eq(len(children(server, "/twice/entries")), 1, "the item is not done")
 
 
-def descendants_can_be_left(t, server):
-    with Holder(server, "lock", "--no-wait-all", "/left", "--", "sh", "-c", "sleep 10000 & echo $!") as holder:
-        helper, = holder.pids()
-        t.eq((holder.wait(), children(server, "/left"), alive(helper)), (0, [], True), "released while it runs")
+def test_wait_all(t, server):
+    with Holder(server, "lock", "--wait-all", "--forward", "HUP", "/all", "--", "sh", "-c",
+                "sleep 10000 & echo $$ $!; read x; exit 3") as holder:
+        command, daemon = holder.pids()
+        holder.process.stdin.close()
+        until("the command's end", lambda: state(command) is None)
+        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/all", "--", "true")
+        t.ok(alive(daemon), "the daemon runs on")
+        os.kill(holder.pid, signal.SIGHUP)
+        t.eq(holder.wait(), 3, "the command's status, once the signal has ended the daemon")
 
 
-def under_gvisor(t, server):
-    for words in ["lock", "/g1"], ["elect", "/g2"], ["semaphore", "/g3", "2"]:
-        with Holder(server, *words, "--", "sh", "-c", "exit 3", prefix=GVISOR) as holder:
-            t.eq(holder.wait(), 3, "the status of " + words[0])
-
-
-def again(t, server):
+def test_again(t, server):
     tool = Tool(t, server)
     tool.must("create", "/again")
     with Holder(server, "elect", "--again", "--lost-status", "75", "/again", "--", "sh", "-c",
@@ -508,7 +509,7 @@ def again(t, server):
         holder.says("joining again in 4 s")
 
 
-def a_standby_outlasts_an_outage(t, server):
+def test_a_standby_outlasts_an_outage(t, server):
     with Holder(server, "elect", "/outage", *SLEEPER) as leader, Proxy(server.address) as proxy:
         leader.pids()
         with Holder(proxy, "elect", *SHORT, "--timeout", "4s", "/outage", "--", "echo", "leads") as standby:
@@ -521,18 +522,61 @@ def a_standby_outlasts_an_outage(t, server):
             t.eq((standby.wait(), standby.rest()), (0, ["leads"]), "in a new session")
 
 
-def the_wait_includes_connecting(t, server):
+def test_the_wait_includes_connecting(t, server):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         for words in ["lock", "/a", "-w", "1s", "--", "true"], ["barrier", "wait", "/a", "-w", "1s"]:
             Tool(t, server).fails(NO_SERVER, "no response from", "-s", f"127.0.0.1:{silent.getsockname()[1]}",
                                   "--timeout", "1h", *words)
 
 
-def bad_options(t, server):
+def test_bad_options(t, server):
     for option, value in (*(("--forward", v) for v in ("", "KILL", "HUP,", "SIG", "HUPP")), ("--lost-status", "256")):
         Tool(t, server).fails(2, f"{option} {value}: expected", "lock", option, value, "/a", "--", "true")
     Tool(t, server).fails(2, "put -- before the command); usage: lock PATH -- COMMAND", "lock", "/a", "sleep", "1")
     Tool(t, server).fails(2, "usage: semaphore PATH N -- COMMAND", "semaphore", "/a")
+
+
+def test_a_resumed_job_waits_until_the_lock_is_checked(t, server):
+    threaded = "import os, threading; threading.Thread(target=lambda: (print(os.getpid()), print(input()))).start()"
+    for lost, outcome in (False, (0, ["ran"])), (True, (KILLED, [])):
+        with Holder(server, "lock", "/resumed", "--", sys.executable, "-uc", threaded) as holder:
+            job, = holder.pids()
+            os.killpg(holder.pid, signal.SIGTSTP)
+            threads = os.listdir(f"/proc/{job}/task")
+            until("a held job", lambda threads=threads: all(is_held_by_tracer(int(tid)) for tid in threads))
+            os.write(holder.process.stdin.fileno(), b"ran\n")
+            os.kill(job, signal.SIGCONT)  # as if `fg` had reached the job long before pando
+            if lost:
+                lose(server, "/resumed")
+            os.kill(holder.pid, signal.SIGCONT)
+            t.eq((holder.wait(), holder.rest()), outcome, f"lost: {lost}")
+
+
+@pytest.mark.usefixtures("as_root")
+def test_a_process_of_another_user_keeps_the_lock(t, server):
+    with Holder(server, "lock", "--grace", "0", "/user", "--", "sh", "-c",
+                "setpriv --reuid 65534 sh -c 'echo $$ $PPID; exec sleep 10000'; true",
+                prefix=("setpriv", "--bounding-set", "-kill")) as holder:
+        worker, command = holder.pids()
+        Tool(t, server).fails(0, "has not been released", "revoke", "/user")
+        holder.says(f"cannot signal process {worker} (")
+        holder.says("Operation not permitted")
+        until("the command's end", lambda: not alive(command))
+        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/user", "--", "true")
+        os.kill(worker, signal.SIGKILL)
+        t.eq((holder.wait(), children(server, "/user")), (TERMINATED, []), "released after its end")
+
+
+@pytest.mark.usefixtures("pid_namespaces")
+def test_hidepid_keeps_sigterm_from_nobody(t, server):
+    script = ('mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid 65534 --regid 65534 --clear-groups '
+              '--inh-caps +dac_read_search --ambient-caps +dac_read_search "$@"')  # to reach the build
+    with Holder(server, "--auth", "digest:ann:secret", "lock", "/hidden", "--", sys.executable, "-c", FAMILY,
+                prefix=["unshare", "-m", "sh", "-c", script, "-"]) as holder:
+        for _ in range(4):
+            holder.pids()
+        Tool(t, server).fails(0, "", "revoke", "/hidden")
+        t.eq(sorted(holder.rest()), ["command", "hidden", "hidden-child", "worker"], "who got SIGTERM")
 
 
 # Each of its processes says when it is ready, and when it gets SIGTERM. prctl(PR_SET_DUMPABLE, 0) hides one.
@@ -551,54 +595,16 @@ os.write(1, name.encode() + b"\\n")
 """
 
 
-def hidepid_keeps_sigterm_from_nobody(t, server):
-    script = ('mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid 65534 --regid 65534 --clear-groups '
-              '--inh-caps +dac_read_search --ambient-caps +dac_read_search "$@"')  # to reach the build
-    with Holder(server, "--auth", "digest:ann:secret", "lock", "/hidden", "--", sys.executable, "-c", FAMILY,
-                prefix=["unshare", "-m", "sh", "-c", script, "-"]) as holder:
-        for _ in range(4):
-            holder.pids()
-        Tool(t, server).fails(0, "", "revoke", "/hidden")
-        t.eq(sorted(holder.rest()), ["command", "hidden", "hidden-child", "worker"], "who got SIGTERM")
-
-
-def the_proc_of_another_namespace_is_refused(t, server):
+@pytest.mark.usefixtures("pid_namespaces")
+def test_the_proc_of_another_namespace_is_refused(t, server):
     with Holder(server, "lock", "/elsewhere", "--", "echo", "ran", prefix=["unshare", "-pf"]) as holder:
         t.eq((holder.wait(), holder.rest()), (1, []), "status and output")
         holder.says("another PID namespace")
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    tests = [killing_any_process_ends_the_job_first, helpers_do_not_look_like_pando, the_job_is_suspended_with_pando,
-             a_suspended_job_dies_before_the_expiry, a_stopped_process_is_not_resumed_after_a_loss,
-             sigterm_arrives_once, sigint_stops_the_job, signals_are_forwarded, inherited_children_are_left_alone,
-             descendants_keep_the_lock, descendants_of_a_failure_are_stopped, descendants_can_be_left,
-             a_service_may_be_a_daemon, daemons_are_named, a_late_setsid_is_noticed, a_nested_lock_hides_no_daemon,
-             a_child_with_a_session_does_not_escape, the_rest_of_a_failed_job_may_finish, a_worker_finishes_its_step,
-             a_nested_elect_keeps_its_daemon, a_worker_leaves_no_step_behind,
-             a_step_that_is_cut_short_does_not_escape, a_failure_spares_daemons_that_were_seen,
-             only_a_lost_item_has_a_deadline, a_wrapped_worker_gets_sigterm_once, a_second_signal_stops_the_step,
-             wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
-             a_resumed_job_waits_until_the_lock_is_checked]
-    if os.geteuid() == 0:
-        tests.append(a_process_of_another_user_keeps_the_lock)
-    else:
-        print("# not root: skipping the job that changes its user")
-    if subprocess.run(["unshare", "-pf", "--mount-proc", "true"], check=False).returncode == 0:
-        tests += [hidepid_keeps_sigterm_from_nobody, the_proc_of_another_namespace_is_refused]
-    else:
-        print("# no namespaces: skipping the other kinds of /proc")
-    if shutil.which("runsc") and subprocess.run([*GVISOR, "true"], check=False).returncode == 0:
-        tests.append(under_gvisor)
-    else:
-        print("# no runsc: skipping gVisor")
-    with runner.server(SETTINGS) as server:
-        for test in tests:
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.interop
+@pytest.mark.usefixtures("gvisor")
+def test_under_gvisor(t, server):
+    for words in ["lock", "/g1"], ["elect", "/g2"], ["semaphore", "/g3", "2"]:
+        with Holder(server, *words, "--", "sh", "-c", "exit 3", prefix=GVISOR) as holder:
+            t.eq(holder.wait(), 3, "the status of " + words[0])

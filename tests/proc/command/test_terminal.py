@@ -1,23 +1,26 @@
-#!/usr/bin/env python3
 """What the commands print fits a terminal of 80 or 100 columns, and a pipe still gets all of it."""
 
 import contextlib
 import os
-import pathlib
 import re
 import subprocess
-import sys
 import termios
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL, environment, expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import pandotest
+import roles
+import zkwire
+from command import TOOL, environment, expect, pando
+from ensemble import Ensemble
+from terminal import Terminal
+from variants import Variant
+
+OPTIONS = {"slow": False}  # add the tour of all commands, and a long wait
+VARIANTS = [
+    Variant("plain"),
+    Variant("tour", pytest.mark.slow, slow=True),
+]
 
 # Every command of `pando help all` needs a place here. Some are refused, which tries their messages.
 TOUR = """
@@ -65,7 +68,18 @@ def on_terminal(server, columns, *words):
     return re.sub(r"\x1b\[[0-9;?]*[a-zA-Z]|[^\n]*\r", "", text.decode().replace("\r\n", "\n"))
 
 
-def every_command_fits(t, columns):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(roles.SETTINGS) as server:
+        yield server
+
+
+@pytest.mark.when(slow=True)
+@pytest.mark.parametrize("columns", [
+    pytest.param(80, id="every command fits 80 columns"),
+    pytest.param(100, id="every command fits 100 columns"),
+])
+def test_every_command_fits(t, columns):
     names = re.findall(r"^  ([a-z]+(?: [a-z]+)?)\b", pando("help", "all")[1], re.M)
     lines = re.split("; |\n", TOUR.strip())
     t.eq([name for name in names if not any(f"{line} ".startswith(name + " ") for line in lines)], [], "left out")
@@ -82,18 +96,18 @@ def every_command_fits(t, columns):
             t.eq([row for row in wide if not re.fullmatch(r" *(\S+|`.*`\S?)", row)], [], line)
 
 
-def the_overview(t, server):
+def test_the_overview(t, server):
     text = on_terminal(server, 80, "help")
     t.ok("\n  why " in text and text.count("\n") < 24, text)
 
 
-def narrow_tables_keep_what_matters(t, server):
+def test_narrow_tables_keep_what_matters(t, server):
     heading, row = on_terminal(server, 80, "status").splitlines()[:2]
     t.ok({"SERVER", "MODE", "NODES"} <= set(heading.split()) and "standalone" in row, heading)
     t.eq(on_terminal(server, 200, "status").split()[:9], pando(server, "status")[1].split()[:9], "with enough room")
 
 
-def what_is_cut_is_marked(t, server):
+def test_what_is_cut_is_marked(t, server):
     with server.client() as client:
         start = client.call("multi", [("create", path, b"") for path in ("/t", "/t/a", "/t/a/b", "/t/c")]).zxid
         middle = client.call("set", "/t/a", b"x" * 130000 + b"old" + b"x" * 130000).zxid
@@ -108,7 +122,7 @@ def what_is_cut_is_marked(t, server):
     t.ok("xoldx" in text and "xnewx" in text, "a long line is shown where it differs")
 
 
-def at_the_prompt(t, server):
+def test_at_the_prompt(t, server):
     with server.client() as client:
         client.must("multi", [("create", "/many", b"")] + [("create", f"/many/{i}x", b"") for i in range(1500)])
     shell = Terminal([TOOL, "shell"], environment(server))
@@ -125,34 +139,16 @@ def at_the_prompt(t, server):
     t.eq(shell.wait(), 0, "the status")
 
 
-def success_is_no_warning(t, server):
+def test_success_is_no_warning(t, server):
     said = expect(t, pando(server, "elect", "-v", "/leader", "--", "true"), 0, "acquired")
     t.ok("warning" not in said, said)
 
 
-def a_script_is_told_of_a_long_wait(t):
+@pytest.mark.when(slow=True)
+def test_a_script_is_told_of_a_long_wait(t):
     cases = {"12s get /x": 1, "12s lock /x -- true": 1, "12s barrier wait /x": 1, "12s diff -q --from 1m /x": 1,
              "2s get /x": 0, "12s -o json get /x": 0, "12s lock -q /x -- true": 0}
     nobody = f"127.0.0.1:{pandotest.free_port()}"
     running = {line: subprocess.Popen([TOOL, "-s", nobody, "--timeout", *line.split()], env=environment(),
                                       stderr=subprocess.PIPE, text=True) for line in cases}
     t.eq({line: one.communicate()[1].count("still trying") for line, one in running.items()}, cases, "the notices")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--slow", action="store_true", help="add the tour of all commands, and a long wait")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    for columns in (80, 100) if t.options.slow else ():
-        t.run(f"every command fits {columns} columns", every_command_fits, columns)
-    with t.server(roles.SETTINGS) as server:
-        for case in (the_overview, narrow_tables_keep_what_matters, what_is_cut_is_marked, at_the_prompt,
-                     success_is_no_warning):
-            t.run(case.__name__.replace("_", " "), case, server)
-    if t.options.slow:
-        t.run("a script is told of a long wait", a_script_is_told_of_a_long_wait)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

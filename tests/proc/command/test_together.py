@@ -1,21 +1,16 @@
-#!/usr/bin/env python3
 """Barriers and slots whose users crash, restart or disagree."""
 
 import contextlib
 import json
-import pathlib
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import NO_SERVER, PATIENCE, TOOL, environment, expect, pando  # noqa: E402
-from jobs import SESSION, SETTINGS, children, until  # noqa: E402
-from logins import SUPER_DIGEST, digest_id  # noqa: E402
-from programs import Service  # noqa: E402
-from zkwire import EPHEMERAL  # noqa: E402
+from command import NO_SERVER, PATIENCE, TOOL, environment, expect, pando
+from jobs import SESSION, SETTINGS, children, until
+from logins import SUPER_DIGEST, digest_id
+from programs import Service
+from zkwire import EPHEMERAL
 
 EXISTS = 4
 
@@ -45,7 +40,23 @@ def finish_all(*workers):
     return [worker.result() for worker in workers]
 
 
-def nested_barriers(t, server, _):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS | {"znode.container.checkIntervalMs": 100}) as server:
+        yield server
+
+
+@pytest.fixture
+def start(server):
+    with contextlib.ExitStack() as stack:
+        def start(line):
+            worker = stack.enter_context(Worker(server, line))
+            stack.callback(worker.finish)
+            return worker
+        yield start
+
+
+def test_nested_barriers(t, server):
     with server.client() as c:
         expect(t, pando(server, "barrier", "set", "/deploy/db"), 0)
         created = c.must("exists", "/deploy").czxid
@@ -70,7 +81,7 @@ def expire(server, path, names):
             c.must("delete", path + "/" + name)
 
 
-def lost_participants(t, server, start):
+def test_lost_participants(t, server, start):
     killed, expired = start("barrier join /round 4"), start("barrier join /round 4")
     until("two wait", lambda: len(children(server, "/round")) == 2)
     lost = children(server, "/round")
@@ -84,7 +95,7 @@ def lost_participants(t, server, start):
     t.eq(pando(server, "barrier", "join", "/round", 1), (0, ""), "the next round")
 
 
-def a_restarted_waiter(t, server, start):
+def test_a_restarted_waiter(t, server, start):
     first = start("barrier join --id ann /restart 3")
     ghost = until("it waits", lambda: children(server, "/restart"))
     first.kill()
@@ -97,7 +108,7 @@ def a_restarted_waiter(t, server, start):
         expect(t, result, 0)
 
 
-def beside_one_that_does_not_track(t, server, start):
+def test_beside_one_that_does_not_track(t, server, start):
     with server.client() as c:
         c.must("create", "/older")
         c.must("create", "/older/stands-0", flags=EPHEMERAL)
@@ -137,7 +148,7 @@ def stop(worker):
     return worker.result()[1]
 
 
-def raising_the_number(t, server, start):
+def test_raising_the_number(t, server, start):
     shards = Shards(server, start, "/more")
     old = [shards.holder(t, 2, 0), shards.holder(t, 2, 1)]
     t.ok("allows" not in stop(shards.standby(2)), "no warning while all agree")
@@ -152,7 +163,7 @@ def raising_the_number(t, server, start):
         shards.holder(t, 4, slot)
 
 
-def lowering_the_number(t, server, start):
+def test_lowering_the_number(t, server, start):
     shards = Shards(server, start, "/fewer")
     old, new = [shards.holder(t, 4, slot) for slot in range(4)], []
     for holder in reversed(old):
@@ -164,7 +175,7 @@ def lowering_the_number(t, server, start):
     t.ok("allows 2 at once, but another contender allows 4" in new[0].output.text(), "the warning")
 
 
-def revoking_one_slot(t, server, start):
+def test_revoking_one_slot(t, server, start):
     shards = Shards(server, start, "/move")
     stays, moves, standby = shards.holder(t, 2, 0), shards.holder(t, 2, 1), shards.standby(2)
     nodes = [line.split()[-1] for line in expect(t, pando(server, "holders", "/move"), 0).splitlines()]
@@ -175,19 +186,7 @@ def revoking_one_slot(t, server, start):
     t.eq(["revoked" in stop(one) for one in (stays, moves, standby)], [False, True, False], "who was asked")
 
 
-def without_the_right_to_write(t):
-    with t.server(SETTINGS | {SUPER_DIGEST: digest_id("super:secret")}) as server:
-        for line in "grant jobs rcd /", "bind jobs world:anyone", "mode enforce":
-            expect(t, pando(server, "access", *line.split(), PANDO_AUTH="digest:super:secret"), 0)
-        with Worker(server, "barrier join /round 2") as one, Worker(server, "barrier join /round 2") as other:
-            t.eq([status for status, _ in finish_all(one, other)], [0, 0], "the round ends")
-        for _ in range(4):  # either may come first by name
-            with Worker(server, "--auth digest:super:secret barrier join /mixed 2") as writer, \
-                    Worker(server, "barrier join /mixed 2") as other:
-                t.eq([status for status, _ in finish_all(writer, other)], [0, 0], "beside one that may write")
-
-
-def beside_springs_instances(t, server, _):
+def test_beside_springs_instances(t, server):
     spring = "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance"
     register = "service register /spring web 80 --payload".split()
     t.eq(pando(server, *register, '{"zone":"a"}', "--", "true"), (0, ""), "without Spring's instances")
@@ -204,25 +203,15 @@ def beside_springs_instances(t, server, _):
     t.eq(pando(server, *register[:-1], "--", "true"), (0, ""), "without a payload")
 
 
-def run(t, test, server):
-    with contextlib.ExitStack() as stack:
-        def start(line):
-            worker = stack.enter_context(Worker(server, line))
-            stack.callback(worker.finish)
-            return worker
-        test(t, server, start)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with runner.server(SETTINGS | {"znode.container.checkIntervalMs": 100}) as server:
-        for test in (nested_barriers, lost_participants, a_restarted_waiter, beside_one_that_does_not_track,
-                     raising_the_number, lowering_the_number, revoking_one_slot, beside_springs_instances):
-            runner.run(test.__name__.replace("_", " "), run, test, server)
-    if not runner.real:
-        runner.run("a barrier without the right to write", without_the_right_to_write)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(zookeeper=False)
+def test_without_the_right_to_write(t):
+    """A barrier without the right to write."""
+    with t.server(SETTINGS | {SUPER_DIGEST: digest_id("super:secret")}) as server:
+        for line in "grant jobs rcd /", "bind jobs world:anyone", "mode enforce":
+            expect(t, pando(server, "access", *line.split(), PANDO_AUTH="digest:super:secret"), 0)
+        with Worker(server, "barrier join /round 2") as one, Worker(server, "barrier join /round 2") as other:
+            t.eq([status for status, _ in finish_all(one, other)], [0, 0], "the round ends")
+        for _ in range(4):  # either may come first by name
+            with Worker(server, "--auth digest:super:secret barrier join /mixed 2") as writer, \
+                    Worker(server, "barrier join /mixed 2") as other:
+                t.eq([status for status, _ in finish_all(writer, other)], [0, 0], "beside one that may write")

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The pando command against a real server: what it prints, its exit statuses, Ctrl-C, servers that die, and whole
 trees. With --zookeeper the same against Apache ZooKeeper; only what that cannot do is left out."""
 
@@ -11,22 +10,31 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import AHEAD, DEGRADED, INTERRUPTED, NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from fake_server import Words  # noqa: E402
-from older import Older  # noqa: E402
-from proxy import Proxy  # noqa: E402
+import pandotest
+import zkwire
+from command import AHEAD, DEGRADED, INTERRUPTED, NO_SERVER, PATIENCE, TOOL, Tool, environment
+from fake_server import Words
+from older import Older
+from proxy import Proxy
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain", pytest.mark.quick),
+    Variant("zookeeper", pytest.mark.slow, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
 
 
-def nodes(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() as server:
+        yield server
+
+
+def test_nodes(t, server):
     tool = Tool(t, server)
     t.eq(tool.must("create", "/a", "one"), "/a\n", "create prints the path")
     t.eq(tool.must("create", "-s", "/a/n-"), "/a/n-0000000000\n", "a sequential node")
@@ -61,7 +69,7 @@ def nodes(t, server):
     t.eq((out[0], json.loads(out[2])["status"]), (3, 3), "errors as JSON")
 
 
-def ls_in_pages(t, server):
+def test_ls_in_pages(t, server):
     tool = Tool(t, server)
     names = ["%s-%010d" % ("ba"[n % 2], n) for n in range(2100)]
     with server.client() as c:
@@ -86,7 +94,7 @@ def ls_in_pages(t, server):
         tool.fails(2, says, "ls", *args)
 
 
-def usage(t, server):
+def test_usage(t, server):
     tool = Tool(t, server)
     for says, args in [("did you mean `create`", ["creat", "/x"]), ("unknown option -y", ["ls", "-y"]),
                        ("paths must begin with /", ["ls", "x"]), ("acl get", ["acl"]), ("usage: get PATH", ["get"]),
@@ -102,7 +110,7 @@ def usage(t, server):
     tool.fails(2, "usage: pando")
 
 
-def permissions(t, server):
+def test_permissions(t, server):
     tool = Tool(t, server)
     ann = tool.must("acl", "id", "ann:secret").strip()
     tool.must("create", "/mine", "x", "digest:%s:cdrwa,world:anyone:r" % ann)
@@ -122,7 +130,7 @@ def permissions(t, server):
     t.eq(tool.must("getAcl", "/mine/own"), "world:anyone:cdra\n", "all that have the version")
 
 
-def forbidden_places(t, server):
+def test_forbidden_places(t, server):
     """Whose ACL forbids something is named, and only what is forbidden fails."""
     tool = Tool(t, server)
     tool.must("create", "-p", "/locked/open")
@@ -134,7 +142,7 @@ def forbidden_places(t, server):
     tool.must("delete", "-r", "/locked")
 
 
-def hidden_nodes(t, server):
+def test_hidden_nodes(t, server):
     """What may not be listed is said, and not taken for nothing."""
     tool = Tool(t, server)
     tool.must("create", "-p", "/half/hidden/child", "x")
@@ -153,12 +161,12 @@ def hidden_nodes(t, server):
     tool.must("delete", "-r", "/half")
 
 
-def hidden_stats(t, _):
+def test_hidden_stats(t):
     """The same where exists needs READ, as in the packaged configuration and in ZooKeeper from 3.8.4."""
     with t.server({"existsNeedsRead": "yes"}) as server:
         if t.real and server.minor() < 9:
             t.skip("this ZooKeeper is too old")
-        hidden_nodes(t, server)
+        test_hidden_nodes(t, server)
         tool = Tool(t, server)
         tool.must("create", "-p", "/shut/node", "x")
         tool.must("acl", "set", "/shut/node", "world:anyone:c")
@@ -168,7 +176,7 @@ def hidden_stats(t, _):
         tool.must("delete", "-r", "/shut")
 
 
-def broken_output(t, server):
+def test_broken_output(t, server):
     """Standard input and output that are closed, full, or never end."""
     tool = Tool(t, server)
 
@@ -191,7 +199,7 @@ def broken_output(t, server):
     tool.must("delete", "-r", "/items")
 
 
-def multi(t, server):
+def test_multi(t, server):
     tool = Tool(t, server)
     good = b"create /m 'two words'  # a comment\n\ncreate -s /m/n-\ncheck -v 0 /m\nset /m x\n"
     t.eq(tool.must("multi", data=good), "create /m\ncreate /m/n-0000000000\ncheck /m\nset /m\n", "a multi")
@@ -202,7 +210,7 @@ def multi(t, server):
     tool.fails(2, "no data", "multi", data=b"set /m\n")
 
 
-def settings(t, server):
+def test_settings(t, server):
     """What other tests of configuration leave out: text that Java has to read, and who it was when nobody says so."""
     tool = Tool(t, server)
     tool.must("config", "set", "application", "a b=\u00e7a \U0001f600\t\r\n:", "z= x", USER="")
@@ -231,7 +239,7 @@ def by_path(line):
     return json.loads(line)["path"].split("/")
 
 
-def dump_and_load(t, server):
+def test_dump_and_load(t, server):
     """What is loaded is dumped the same, byte for byte; interrupted loads go on."""
     tool = Tool(t, server)
     ann = {"PANDO_AUTH": "digest:ann:secret"}
@@ -257,7 +265,7 @@ def dump_and_load(t, server):
     tool.must("delete", "-r", "/d", "/e", "/g")
 
 
-def kinds(t, server):
+def test_kinds(t, server):
     """Containers and nodes with a time to live stay what they are; only pandod tells which they are."""
     tool = Tool(t, server)
     tool.must("create", "/k")
@@ -272,7 +280,7 @@ def kinds(t, server):
     t.eq(tool.must("dump", "-p", "/l"), text.replace("/k", "/l"), "loaded as they are")
 
 
-def large_trees(t, server):
+def test_large_trees(t, server):
     """Trees so large that a ZooKeeper is asked in other ways."""
     tool = Tool(t, server)
     lines = ['{"path":"/large"}\n'] + ['{"path":"/large/%04d","data":"%d"}\n' % (i, i) for i in range(5000)]
@@ -286,7 +294,7 @@ def large_trees(t, server):
     tool.must("delete", "-r", "/large")
 
 
-def numbers_go_on(t, server):
+def test_numbers_go_on(t, server):
     """A queue that is copied stays in its order: the next number is behind those that are there."""
     tool = Tool(t, server)
     with server.client() as c:
@@ -306,7 +314,7 @@ def numbers_go_on(t, server):
         t.eq(there.must("create", "-s", "/queue/n-"), "/queue/n-0000001501\n", "import")
 
 
-def imports(t, server):
+def test_imports(t, server):
     """A tree is taken over from servers that go on, caught up with, and compared."""
     with pandotest.Pandod(AHEAD) as new:
         old, here = Tool(t, server), Tool(t, new)
@@ -333,29 +341,7 @@ def imports(t, server):
         t.eq(old.must("ls", "-R", "/zookeeper/quota"), "/zookeeper/quota\n", "nothing is left of it")
 
 
-def server_restarts(t, server):
-    """A load goes on when the server comes back: every node once, and none is reported as there already."""
-    count = 4000
-    loader = subprocess.Popen([TOOL, "-o", "json", "--timeout", "%ds" % PATIENCE, "load"], stdin=subprocess.PIPE,
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment(server))
-    text = b'{"path":"/r"}\n' + b"".join(b'{"path":"/r/%04d","data":"x"}\n' % i for i in range(count))
-    loader.stdin.write(text[:len(text) // 2])
-    loader.stdin.flush()
-    until(t, "the first node", lambda: Tool(t, server).run("check", "/r")[0] == 0)
-    server.restart()
-    out, err = loader.communicate(text[len(text) // 2:], timeout=PATIENCE)
-    t.eq((loader.returncode, err), (0, b""), "load")
-    if loader.returncode == 0:
-        sums = json.loads(out)
-        t.eq((sums["created"], sums["same"]), (count + 1, 0), "each created once")
-    t.eq(Tool(t, server).must("count", "/r"), "%d\n" % count, "all are there")
-
-
-def until(t, what, condition):
-    return pandotest.wait_until(condition, what, PATIENCE)
-
-
-def interrupted(t, server):
+def test_interrupted(t, server):
     """Ctrl-C says what to do, and --resume does it."""
     tool = Tool(t, server)
     process = subprocess.Popen([TOOL, "load"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
@@ -373,7 +359,11 @@ def interrupted(t, server):
     tool.must("load", "--resume", data=b'{"path":"/i"}\n{"path":"/i/1"}\n{"path":"/i/2"}\n')
 
 
-def health_of_ensembles(t, server):
+def until(t, what, condition):
+    return pandotest.wait_until(condition, what, PATIENCE)
+
+
+def test_health_of_ensembles(t, server):
     tool = Tool(t, server)
     member = "zk_pando_server_id\t%d\nzk_pando_term\t4\nzk_pando_last_index\t100\n"
     known = "zk_pando_member_%d_state\t%s\nzk_pando_member_%d_lag\t%d\n"
@@ -402,7 +392,7 @@ def health_of_ensembles(t, server):
         t.eq((status(good)[0], status(bad)[0]), (0, DEGRADED), "a ZooKeeper's leader counts its followers")
 
 
-def top_after_silence(t, server):
+def test_top_after_silence(t, server):
     """What a server counted before anybody looked is no rate."""
     tool = Tool(t, server)
     with Words("standalone", "zk_packets_received\t1000000\n", silent=2) as words:
@@ -410,7 +400,7 @@ def top_after_silence(t, server):
     t.eq((seen["serves"], seen["requestsPerSecond"]), (True, 0), "the first answer")
 
 
-def silent_servers(t, server):
+def test_silent_servers(t, server):
     """One that accepts and says nothing is waited for once, not once for each word."""
     tool = Tool(t, server)
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -427,7 +417,7 @@ def silent_servers(t, server):
         t.eq(calls, 3, "once for status, and once for each look of top")
 
 
-def session_ends(t, server):
+def test_session_ends(t, server):
     """-w waits for a change, and the end of the session is none; who listens for leaders goes on."""
     with pandotest.Pandod() as other:
         waits = subprocess.Popen([TOOL, "stat", "-w", "/later"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
@@ -454,7 +444,7 @@ def session_ends(t, server):
     t.eq((waits.returncode, b"session has ended" in err), (NO_SERVER, True), "stat -w: %r" % err)
 
 
-def orphans(t, server):
+def test_orphans(t, server):
     """What the command of a lock leaves behind is no burden when it has ended, however long the lock is held."""
     holder = subprocess.Popen([TOOL, "lock", "/held", "--", "sh", "-c",
                                "(true &); (true &); (true &); echo begun; read end"], stdin=subprocess.PIPE,
@@ -469,7 +459,7 @@ def orphans(t, server):
     t.eq(holder.returncode, 0, "status")
 
 
-def half_a_quota(t, server):
+def test_half_a_quota(t, server):
     """Limits whose setting was interrupted can be looked at, set and taken away."""
     tool = Tool(t, server)
     limits = ["create", "-p", "/zookeeper/quota/few/zookeeper_limits", "count=5,bytes=-1"]
@@ -485,7 +475,7 @@ def half_a_quota(t, server):
     tool.must("delete", "/few")
 
 
-def names_with_two_addresses(t, server):
+def test_names_with_two_addresses(t, server):
     """localhost is ::1 as well on most machines, where the server does not listen."""
     with open(os.path.join(server.folder, "hosts"), "w", encoding="ascii") as hosts:
         hosts.write("::1 localhost\n127.0.0.1 localhost\n")
@@ -497,7 +487,7 @@ def names_with_two_addresses(t, server):
     t.eq(done.returncode, 0, "status of localhost: %s" % done.stdout.decode())
 
 
-def bench_beside_others(t, server):
+def test_bench_beside_others(t, server):
     """A load leaves alone what is not its own, and says as other commands do that there is no server."""
     tool = Tool(t, server)
     tool.must("create", "/ours", "precious")
@@ -521,7 +511,7 @@ def bench_beside_others(t, server):
     tool.must("delete", "-r", "/kept")
 
 
-def bench_is_not_heard(t, server):
+def test_bench_is_not_heard(t, server):
     """It would wait for ever to get rid of a large request."""
     class Deaf(Proxy):
         def _to_server(self, client, server):
@@ -537,7 +527,7 @@ def bench_is_not_heard(t, server):
     tool.run("delete", "-r", "/deaf")
 
 
-def bench_nudges(t, server):
+def test_bench_nudges(t, server):
     """It would give up a server that answers a write only when the next request comes, as ZooKeeper may."""
     class Sleepy(Proxy):
         def _to_server(self, client, server):
@@ -555,7 +545,25 @@ def bench_nudges(t, server):
     t.eq(found["done"], 3, "which is not counted")
 
 
-def server_dies(t, server):
+def test_server_restarts(t, server):
+    """A load goes on when the server comes back: every node once, and none is reported as there already."""
+    count = 4000
+    loader = subprocess.Popen([TOOL, "-o", "json", "--timeout", "%ds" % PATIENCE, "load"], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment(server))
+    text = b'{"path":"/r"}\n' + b"".join(b'{"path":"/r/%04d","data":"x"}\n' % i for i in range(count))
+    loader.stdin.write(text[:len(text) // 2])
+    loader.stdin.flush()
+    until(t, "the first node", lambda: Tool(t, server).run("check", "/r")[0] == 0)
+    server.restart()
+    out, err = loader.communicate(text[len(text) // 2:], timeout=PATIENCE)
+    t.eq((loader.returncode, err), (0, b""), "load")
+    if loader.returncode == 0:
+        sums = json.loads(out)
+        t.eq((sums["created"], sums["same"]), (count + 1, 0), "each created once")
+    t.eq(Tool(t, server).must("count", "/r"), "%d\n" % count, "all are there")
+
+
+def test_server_dies(t, server):
     """Nothing hangs when the server is gone."""
     tool = Tool(t, server)
     loader = subprocess.Popen([TOOL, "--timeout", "2s", "load"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
@@ -575,23 +583,3 @@ def server_dies(t, server):
     t.ok(b"--resume" in err, "load says how to go on: %r" % err)
     for args in (["ls", "/"], ["import", server.hosts], ["status"]):
         tool.fails(NO_SERVER, "" if args == ["status"] else "no response from", "--timeout", "1s", *args)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    pandotest.Pandod.path = pandotest.find_pandod(options.pandod)  # a tree can be imported from ZooKeeper, too
-    runner = pandotest.Runner(options, server_class)
-    tests = [nodes, ls_in_pages, usage, permissions, forbidden_places, hidden_nodes, hidden_stats,
-             broken_output, multi, settings, dump_and_load, kinds, large_trees, numbers_go_on, imports, interrupted,
-             health_of_ensembles, top_after_silence, silent_servers, session_ends, orphans, half_a_quota,
-             names_with_two_addresses, bench_beside_others, bench_is_not_heard, bench_nudges, server_restarts,
-             server_dies]
-    # one server for all: the last test ends it
-    with runner.server() as server:
-        for test in tests:
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

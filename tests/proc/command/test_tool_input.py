@@ -1,29 +1,32 @@
-#!/usr/bin/env python3
 """The pando command loses nothing silently: files as people save them, the root of a copied tree, configuration
 edited by hand. And text from the tree stays text on a terminal."""
 
 import json
 import os
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import AHEAD, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from fake_server import Words  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import built
+from command import AHEAD, PATIENCE, TOOL, Tool, environment
+from fake_server import Words
+from terminal import Terminal
 
-NO_RANDOM = os.environ.get("PANDO_NO_RANDOM", os.path.join(pandotest.ROOT, "build", "tests", "proc", "no_random"))
+pytestmark = pytest.mark.no_asan
+
 BOM = "\ufeff"
 SAVED_AS = {"crlf": lambda text: text.replace("\n", "\r\n"), "cr": lambda text: text.replace("\n", "\r"),
             "bom": lambda text: BOM + text, "unended": lambda text: text.rstrip("\n"),
             "blanks": lambda text: " \t" + text.replace("\n", " \t\n \n  ")}
 
 
-def line_ends_and_encodings(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() as server:
+        yield server
+
+
+def test_line_ends_and_encodings(t, server):
     tool = Tool(t, server)
     commands = "create /f one\ncreate /f/g two\n"
     dump = '{"path":"/f","data":"one"}\n{"path":"/f/g","data":"two"}\n'
@@ -41,7 +44,7 @@ def line_ends_and_encodings(t, server):
         t.eq(tool.json("config", "render", "--root", "/" + name), {"a": "1", "b": "2"}, "a layer, " + name)
 
 
-def load_drops_nothing(t, server):
+def test_load_drops_nothing(t, server):
     tool = Tool(t, server)
     for ttl in '"3600000"', "3600000.0":
         tool.must("load", data=('{"path":"/ttl","ttl":%s}' % ttl).encode())
@@ -59,7 +62,7 @@ def load_drops_nothing(t, server):
     t.eq((status, err.count(b'unknown key "comment"')), (0, 1), "one warning: %r" % err)
 
 
-def the_root_is_copied(t, _):
+def test_the_root_is_copied(t):
     with t.server() as source, t.server(AHEAD) as target, t.server(AHEAD) as restored:
         old, new = Tool(t, source), Tool(t, target)
         old.must("create", "-p", "/app/x", "1")
@@ -80,7 +83,7 @@ def the_root_is_copied(t, _):
         t.eq(Tool(t, restored).must("dump", "-p"), dump, "load --replace")
 
 
-def nodes_above_the_copy(t, server):
+def test_nodes_above_the_copy(t, server):
     tool = Tool(t, server)
     with t.server(AHEAD) as target:
         new = Tool(t, target)
@@ -101,7 +104,7 @@ def nodes_above_the_copy(t, server):
         new.must(*chroot, "load", data=b'{"path":"/"}\n{"path":"/zookeeper"}\n{"path":"/zookeeper/quota"}\n')
 
 
-def config_names_and_roots(t, server):
+def test_config_names_and_roots(t, server):
     tool = Tool(t, server)
     tool.must("config", "set", "--root", "/env", "application", "a.b=1", "a.c=2", "a_b=3", 'q"x=4')
     t.eq(tool.fails(1, "same variable name", "config", "render", "--root", "/env", "-f", "env"), b"", "no output")
@@ -118,7 +121,7 @@ def config_names_and_roots(t, server):
     tool.fails(2, "at most 16", "config", "render", "-p", ",".join("abcdefghijklmnopq"))
 
 
-def rollback_keeps_direct_edits(t, server):
+def test_rollback_keeps_direct_edits(t, server):
     tool = Tool(t, server)
     root = ["--root", "/back"]
     tool.must("config", "set", *root, "app", "a=1")
@@ -143,7 +146,7 @@ def on_terminal(server, *args):
     return seen
 
 
-def text_stays_text(t, server):
+def test_text_stays_text(t, server):
     tool = Tool(t, server)
     evil = "A\x1b]0;title\x07\x9b2J\x7f\rZ"
     root = ["--root", "/esc"]
@@ -168,7 +171,7 @@ def text_stays_text(t, server):
     t.eq(tool.run("get", "/forged\nline")[2].count(b"\n"), 1, "an error is one line")
 
 
-def errors_name_the_cause(t, _):
+def test_errors_name_the_cause(t):
     with t.server({"jute.maxbuffer": 65536, "maxReplyBytes": 1114112}) as server:
         tool = Tool(t, server)
         tool.must("load", data="".join('{"path":"/wide/%01000d"}\n' % i for i in range(1200)).encode())
@@ -182,7 +185,7 @@ def errors_name_the_cause(t, _):
         tool.fails(0, "soft limit", "-s", server.hosts + "/wide", "quota", "set", "-n", "5", "/")
 
 
-def no_sha1(t, server):
+def test_no_sha1(t, server):
     conf = os.path.join(server.folder, "openssl.cnf")
     with open(conf, "w", encoding="ascii") as out:
         out.write("openssl_conf = init\n[init]\nproviders = list\n[list]\nnull = null\n[null]\nactivate = 1\n")
@@ -190,28 +193,13 @@ def no_sha1(t, server):
     t.eq(out, b"", "no id")
 
 
-def no_random_bytes(t, server):
+def test_no_random_bytes(t, server):
     Tool(t, server).must("queue", "put", "/random-queue", "item")
     for command in (["lock", "/random", "--", "echo", "ran"], ["barrier", "join", "/random", "1", "--", "echo", "ran"],
                     ["queue", "take", "/random-queue"], ["service", "register", "/random", "web", "80", "--", "echo"]):
-        done = subprocess.run([NO_RANDOM, TOOL, *command], env=environment(server), capture_output=True,
+        done = subprocess.run([built.NO_RANDOM, TOOL, *command], env=environment(server), capture_output=True,
                               timeout=PATIENCE, check=False)
         if done.returncode == 77:
             print("# seccomp is not available")
             return
         t.eq((done.returncode, done.stdout), (1, b""), "%s: %r" % (command[0], done.stderr))
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server() as server:
-        for test in (line_ends_and_encodings, load_drops_nothing, the_root_is_copied, nodes_above_the_copy,
-                     config_names_and_roots, rollback_keeps_direct_edits, text_stays_text, errors_name_the_cause,
-                     no_sha1, no_random_bytes):
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

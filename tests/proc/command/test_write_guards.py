@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What test_write_model.py cannot try: other writers between a guard and its write, input that stops early, other
 applications at the destination of an import, and what the refusals say. With --zookeeper, what holds there too."""
 
@@ -8,20 +7,24 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import command  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
-from interloper import Interloper  # noqa: E402
-from teams import TeamServer  # noqa: E402
-from zkwire import ALL, CONTAINER, NONODE, OPEN_ACL, WRITE  # noqa: E402
+import command
+import httpapi
+import pandotest
+import roles
+from command import Tool, expect, pando
+from interloper import Interloper
+from teams import TeamServer
+from variants import Variant
+from zkwire import ALL, CONTAINER, NONODE, OPEN_ACL, WRITE
+
+VARIANTS = [
+    Variant("plain", pytest.mark.quick, pytest.mark.asan),
+    Variant("zookeeper", pytest.mark.long, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
 
 FAILED, USAGE, NO_NODE, CONFLICT = 1, 2, 3, 5
 SECRET = "{cipher}pando:1:key:" + "A" * 88
@@ -41,7 +44,24 @@ def run_against(t, server, act, op, *words, data=None):
 
 # ---- Between a guard and its write ----
 
-def a_secret_that_arrives_meanwhile_stays(t, tool, client):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() if t.real else httpapi.serve(t, {**roles.SETTINGS, "entryLevel": 11}) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server):
+    with server.client(timeout=600000) as client:
+        yield client
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_a_secret_that_arrives_meanwhile_stays(t, tool, client):
     line = json.dumps({"path": "/race", "data": "mine"}).encode()
     for op, words, data in (("set", ("set", "/race", "mine"), None), ("set", ("put", "/race", "mine"), None),
                             ("multi", ("multi",), b"set /race mine\n"), ("set", ("load", "--replace"), line)):
@@ -62,33 +82,7 @@ def a_secret_that_arrives_meanwhile_stays(t, tool, client):
            FAILED, "mail: password is encrypted", "config set --encrypt")
 
 
-def plaintext_replaces_a_secret_in_a_layer(t, tool, client):
-    words = "config", "set", "--root", "/cleared", "mail"
-    tool.must(*words, "password=" + SECRET)
-    tool.fails(FAILED, "--plaintext", *words, "password=clear")
-    tool.must(*words, "--plaintext", "password=clear")
-    t.eq(data_of(client, "/cleared/layers/mail").split(), ["password=clear"], "the layer")
-
-
-def a_mistyped_acl_changes_nothing(t, tool, client):
-    client.must("create", "/typed", b"", CLOSED)
-    for text in "world", "world:anyone", ":anyone:r", "world:anyone:rx", "world:anyone:", "world:anyone:r,ip":
-        tool.fails(USAGE, "ACL", "acl", "set", "/typed", text)
-    t.eq([tuple(entry) for entry in client.must("get_acl", "/typed")[0]], CLOSED, "the ACL")
-
-
-def one_limit_is_removed_alone(t, tool, client):
-    t.only_pandod()
-    limits = {"-n": 1001, "-b": 1002, "-N": 1003, "-B": 1004}
-    client.must("create", "/limited")
-    for removed in limits:
-        tool.run("quota", "set", *(str(word) for pair in limits.items() for word in pair), "/limited")
-        tool.must("quota", "delete", removed, "/limited")
-        left = data_of(client, "/zookeeper/quota/limited/zookeeper_limits")
-        t.eq([option for option, limit in limits.items() if str(limit) not in left], [removed], left)
-
-
-def a_busy_node_can_be_set(t, tool, client):
+def test_a_busy_node_can_be_set(t, tool, client):
     client.must("create", "/busy")
     ends = threading.Event()
 
@@ -110,7 +104,7 @@ def a_busy_node_can_be_set(t, tool, client):
         thread.join()
 
 
-def a_lock_that_arrives_meanwhile_stays(t, tool, client):
+def test_a_lock_that_arrives_meanwhile_stays(t, tool, client):
     ways = [("delete", ("delete", "-r", "/idle"), None)] if t.real else [
         ("multi", ("delete", "-r", "/idle"), None), ("multi", ("multi",), b"delete -r /idle\n")]
     for op, words, data in ways:
@@ -125,7 +119,7 @@ def a_lock_that_arrives_meanwhile_stays(t, tool, client):
             expect(t, result, 0)
 
 
-def only_the_branch_that_runs_is_refused(t, tool, client):
+def test_only_the_branch_that_runs_is_refused(t, tool, client):
     t.only_pandod()
     client.must("create", "/held", SECRET.encode())
     client.must("create", "/held/x-lock-", flags=3)
@@ -137,7 +131,7 @@ def only_the_branch_that_runs_is_refused(t, tool, client):
         t.eq([reply.outcome for reply in replies], [200, (409, code)], line)
 
 
-def a_multi_sees_its_own_writes(t, tool, client):
+def test_a_multi_sees_its_own_writes(t, tool, client):
     t.only_pandod()
     client.must("create", "/own", SECRET.encode())
     client.must("create_container", "/parent", b"", OPEN_ACL, CONTAINER)
@@ -149,7 +143,7 @@ def a_multi_sees_its_own_writes(t, tool, client):
     t.eq((reply.code, tool.server.api.get("/nodes/kept")["stat"].get("container")), ("changed", True), "a refused ACL")
 
 
-def a_writer_need_not_read(t, tool, client):
+def test_a_writer_need_not_read(t, tool, client):
     client.must("create", "/drop", SECRET.encode(), [(WRITE, "world", "anyone")])
     tool.must("set", "/drop", "v")
     tool.must("multi", data=b"set /drop v\n")
@@ -158,9 +152,7 @@ def a_writer_need_not_read(t, tool, client):
         t.eq(tool.server.api.put("/nodes/drop", b"v").status, 200, "over HTTP")
 
 
-# ---- Scripts ----
-
-def a_script_ends_where_it_cannot_be_read(t, tool, client):
+def test_a_script_ends_where_it_cannot_be_read(t, tool, client):
     client.must("create", "/old")
     for line, status in (("create -p /new/db x #moved", USAGE), ("create '/new", USAGE), ("craete /new", USAGE),
                          ("create new", USAGE), ("cd /missing", NO_NODE)):
@@ -173,7 +165,7 @@ def a_script_ends_where_it_cannot_be_read(t, tool, client):
     t.eq(client.err("exists", "/old"), 0, "and after zkCli's config, which only prints")
 
 
-def zkcli_is_told_of_inheritance(t, tool, client):
+def test_zkcli_is_told_of_inheritance(t, tool, client):
     t.only_pandod()
     client.must("create", "/zk")
     lines = (b"create /zk/open # a note\nsetAcl /zk world:anyone:r,ip:127.0.0.1:cdrwa  # it's closed\n"
@@ -191,7 +183,7 @@ def zkcli_is_told_of_inheritance(t, tool, client):
     tool.must("create", "/zk/own")
 
 
-def parents_are_made_below_a_closed_node(t, tool, client):
+def test_parents_are_made_below_a_closed_node(t, tool, client):
     """It matters on ZooKeeper 3.9, which is taken node by node and refuses exists; see PANDO_ZOOKEEPER_JARS."""
     for path in "/far", "/far/closed", "/far/closed/open":
         client.must("create", path)
@@ -202,9 +194,9 @@ def parents_are_made_below_a_closed_node(t, tool, client):
     t.eq(data_of(client, deep), "v", "the node")
 
 
-# ---- Dumps and imports ----
+# ---- Scripts ----
 
-def a_dump_that_stops_early_says_so(t, tool, client):
+def test_a_dump_that_stops_early_says_so(t, tool, client):
     client.must("multi", [("create", "/part", b""), ("create", "/part/a", b""), ("create", "/part/b", b"", ELSEWHERE)])
     part = tool.fails(7, "/part/b", "dump", "/part")
     pathlib.Path(tool.server.folder, "part").write_bytes(part)
@@ -217,7 +209,7 @@ def a_dump_that_stops_early_says_so(t, tool, client):
         tool.fails(FAILED, "is empty", "load", data=empty)
 
 
-def a_dump_outlives_its_server(t, *_):
+def test_a_dump_outlives_its_server(t):
     with t.server() as server, server.client() as client:
         for depth in range(40):  # nested, so that the dump cannot ask for all before it has to wait for its reader
             client.must("create", "/big" + "/n" * depth, b"x" * 900000)
@@ -229,13 +221,15 @@ def a_dump_outlives_its_server(t, *_):
         t.eq((dump.returncode, json.loads(lines[-1])), (command.NO_SERVER, {"incomplete": True}), "its last line")
 
 
-def a_load_leaves_new_parents_open(t, tool, client):
+def test_a_load_leaves_new_parents_open(t, tool, client):
     line = json.dumps({"path": "/apps/billing", "acl": ["ip:127.0.0.1:cdrwa"]}).encode()
     tool.fails(0, "/apps was missing, and is more open", "load", data=line)
     t.eq([tuple(entry) for entry in client.must("get_acl", "/apps")[0]], OPEN_ACL, "the parent")
 
 
-def an_import_spares_other_applications(t, *_):
+# ---- Dumps and imports ----
+
+def test_an_import_spares_other_applications(t):
     t.only_pandod()
     with t.server() as old, t.server(command.AHEAD) as new, old.client() as source, new.client() as copy:
         for path in "/app", "/app/a", "/brief":
@@ -258,20 +252,17 @@ def an_import_spares_other_applications(t, *_):
         t.eq(sorted(copy.must("children", "/")), ["app", "zookeeper"], "with --delete")
 
 
-def an_import_names_closed_parents(t, tool, client):
+def test_an_import_names_closed_parents(t, tool, client):
     if not t.real:
         t.skip("the source must be ZooKeeper")
     client.must("create", "/teams", b"", CLOSED)
     client.must("create", "/teams/shop", b"", CLOSED + ELSEWHERE)
-    pandotest.Pandod.path = pandotest.find_pandod()
     for path in "/teams", "/teams/shop":
         with pandotest.Pandod() as new:
             expect(t, pando(new, "import", tool.server.hosts, path), 0, "/teams is closed to some", "existsNeedsRead")
 
 
-# ---- Messages ----
-
-def a_move_says_what_is_bound_to_its_path(t, tool, client):
+def test_a_move_says_what_is_bound_to_its_path(t, tool, client):
     tool.must("put", "/vault/password", SECRET)
     tool.must("quota", "set", "-N", "9", "/vault/password")
     for text in "/vault/password has a secret", "/vault/password has a quota":
@@ -283,7 +274,7 @@ def a_move_says_what_is_bound_to_its_path(t, tool, client):
     t.eq(data_of(client, "/safe/password"), SECRET, "with --force")
 
 
-def a_rollback_names_its_layers(t, tool, _):
+def test_a_rollback_names_its_layers(t, tool):
     for layer in "mail", "shop", "mail,prod", "shop":
         tool.must("config", "set", layer, "k=" + tool.must("count", "/").strip())
     tool.fails(USAGE, "(mail,prod; shop)", "config", "rollback", "2")
@@ -292,7 +283,7 @@ def a_rollback_names_its_layers(t, tool, _):
     t.eq(tool.json("config", "rollback", "--all", "2"), {"change": 6, "layers": ["mail", "shop"]}, "--all")
 
 
-def no_secret_is_rendered_inside_a_value(t, tool, _):
+def test_no_secret_is_rendered_inside_a_value(t, tool):
     root = "--root", "/rendered"
     tool.must("config", "set", *root, "application", "password=" + SECRET, "same=${password}")
     t.eq(tool.fails(0, "stay encrypted", "config", "render", *root).decode().count("{cipher}"), 2, "whole secrets")
@@ -304,7 +295,9 @@ def no_secret_is_rendered_inside_a_value(t, tool, _):
         t.eq(tool.server.api.get("/config/mail/default?root=/rendered&format=json").code, "bad_config", "over HTTP")
 
 
-def a_restore_says_how_to_go_on(t, tool, client):
+# ---- Messages ----
+
+def test_a_restore_says_how_to_go_on(t, tool, client):
     t.only_pandod()
     for path in "/state/keep", "/jobs/keep":
         tool.must("put", path, "v")
@@ -323,7 +316,7 @@ def a_restore_says_how_to_go_on(t, tool, client):
     t.eq([tuple(entry) for entry in client.must("get_acl", "/jobs/job")[0]], OPEN_ACL, "an undo of the ACL reopens")
 
 
-def a_key_returns_with_its_owner(t, *_):
+def test_a_key_returns_with_its_owner(t):
     t.only_pandod()
     s = TeamServer(t)
     with s.server:
@@ -342,7 +335,7 @@ def a_key_returns_with_its_owner(t, *_):
             t.eq(s.run("acl get /etcd/shop/k", who=shop), wanted, directory)
 
 
-def a_node_without_an_owner_inherits(t, tool, client):
+def test_a_node_without_an_owner_inherits(t, tool, client):
     t.only_pandod()
     for number, acl in enumerate((OPEN_ACL + [(1, "ip", "10.0.0.1")], [(ALL & ~4, "world", "anyone")])):
         parent, closed = f"/shut{number}", "ip:127.0.0.1:cdrwa,world:anyone:cr"
@@ -355,7 +348,7 @@ def a_node_without_an_owner_inherits(t, tool, client):
         t.eq(tool.must("acl", "get", parent + "/x").split(), closed.split(","), acl)
 
 
-def racing_sets_cost_little(t, tool, client):
+def test_racing_sets_cost_little(t, tool, client):
     t.only_pandod()
     client.must("create", "/hot")
     before = client.call("sync", "/").zxid
@@ -364,24 +357,27 @@ def racing_sets_cost_little(t, tool, client):
     t.ok(client.call("sync", "/").zxid - before <= 2 * 200 + 10, "each has lost one race at most")
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with t.server() if t.real else httpapi.serve(t, {**roles.SETTINGS, "entryLevel": 11}) as server:
-        with server.client(timeout=600000) as client:
-            for case in (a_secret_that_arrives_meanwhile_stays, a_busy_node_can_be_set,
-                         a_lock_that_arrives_meanwhile_stays, only_the_branch_that_runs_is_refused,
-                         a_multi_sees_its_own_writes, a_writer_need_not_read, a_script_ends_where_it_cannot_be_read,
-                         zkcli_is_told_of_inheritance, parents_are_made_below_a_closed_node,
-                         a_dump_that_stops_early_says_so, a_dump_outlives_its_server, a_load_leaves_new_parents_open,
-                         an_import_spares_other_applications, an_import_names_closed_parents,
-                         a_move_says_what_is_bound_to_its_path, a_rollback_names_its_layers,
-                         no_secret_is_rendered_inside_a_value, a_restore_says_how_to_go_on,
-                         a_key_returns_with_its_owner, a_node_without_an_owner_inherits, racing_sets_cost_little,
-                         plaintext_replaces_a_secret_in_a_layer, a_mistyped_acl_changes_nothing,
-                         one_limit_is_removed_alone):
-                t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
-    t.finish()
+def test_plaintext_replaces_a_secret_in_a_layer(t, tool, client):
+    words = "config", "set", "--root", "/cleared", "mail"
+    tool.must(*words, "password=" + SECRET)
+    tool.fails(FAILED, "--plaintext", *words, "password=clear")
+    tool.must(*words, "--plaintext", "password=clear")
+    t.eq(data_of(client, "/cleared/layers/mail").split(), ["password=clear"], "the layer")
 
 
-if __name__ == "__main__":
-    main()
+def test_a_mistyped_acl_changes_nothing(t, tool, client):
+    client.must("create", "/typed", b"", CLOSED)
+    for text in "world", "world:anyone", ":anyone:r", "world:anyone:rx", "world:anyone:", "world:anyone:r,ip":
+        tool.fails(USAGE, "ACL", "acl", "set", "/typed", text)
+    t.eq([tuple(entry) for entry in client.must("get_acl", "/typed")[0]], CLOSED, "the ACL")
+
+
+def test_one_limit_is_removed_alone(t, tool, client):
+    t.only_pandod()
+    limits = {"-n": 1001, "-b": 1002, "-N": 1003, "-B": 1004}
+    client.must("create", "/limited")
+    for removed in limits:
+        tool.run("quota", "set", *(str(word) for pair in limits.items() for word in pair), "/limited")
+        tool.must("quota", "delete", removed, "/limited")
+        left = data_of(client, "/zookeeper/quota/limited/zookeeper_limits")
+        t.eq([option for option, limit in limits.items() if str(limit) not in left], [removed], left)

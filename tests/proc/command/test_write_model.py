@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Random writes to an awkward tree, through every interface. Each must keep these properties:
 
 1. Nothing changes that it did not name, also after the locks have been released.
@@ -20,15 +19,22 @@ import pathlib
 import random
 import re
 import shlex
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-from awkward_tree import CONTENDERS, OLDEST_LEVEL, PASSWORD, World, differences, leaks, within  # noqa: E402
-from command import expect, pando  # noqa: E402
+import roles
+from awkward_tree import CONTENDERS, OLDEST_LEVEL, PASSWORD, World, differences, leaks, within
+from command import expect, pando
+from variants import Variant
+
+OPTIONS = {
+    "seed": 1,
+    "full": False,  # try every interface, instead of a few at random
+}
+VARIANTS = [
+    Variant("plain"),
+    Variant("full", pytest.mark.long, seed=2, full=True),
+]
 
 LAYER, SECRET, HISTORY = "/config/layers/shop", "/shop/vault/password", "/config/history"
 NO_WRITES = """ls, tree, find, du, get, stat, count, check, sync, watch, why, log, diff, history, history status,
@@ -300,7 +306,25 @@ def try_write(t, world, write, interface):
     return succeeded, [(path, after.get(path)) for path in changed] if write.op or write.http else None
 
 
-def family_keeps_the_properties(t, family, source):
+@pytest.fixture(scope="module")
+def source(t):
+    with t.server() as source:
+        for path in "/imported", "/shop/dir", SECRET:
+            expect(t, pando(source, "create", "-p", path, "new"), 0)
+        yield source
+
+
+def test_no_command_is_left_out(t):
+    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
+    t.ok({"ls", "user passwd"} < set(names), f"the command table: {names}")
+    lines = [write.line for family in FAMILIES for write in family(random.Random(0))]
+    used = {max((name for name in names if (line + " ").startswith(name + " ")), key=len) for line in lines}
+    t.eq(sorted(set(names) - used - {"multi", "shell", *re.split(r",\s", NO_WRITES)}), [],
+         "commands that are in no family of this test, and not in NO_WRITES")
+
+
+@pytest.mark.parametrize("family", FAMILIES)
+def test_family_keeps_the_properties(t, family, source):
     rng = random.Random(f"{t.options.seed} {family.__name__}")
 
     def new_world(level=OLDEST_LEVEL):
@@ -322,30 +346,3 @@ def family_keeps_the_properties(t, family, source):
                  f"5: `{write.line}`: the interfaces differ: {results}")
             if write.ordinary and rng.random() < 0.1:
                 try_write(t, world, write, broken_script)
-
-
-def no_command_is_left_out(t):
-    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
-    t.ok({"ls", "user passwd"} < set(names), f"the command table: {names}")
-    lines = [write.line for family in FAMILIES for write in family(random.Random(0))]
-    used = {max((name for name in names if (line + " ").startswith(name + " ")), key=len) for line in lines}
-    t.eq(sorted(set(names) - used - {"multi", "shell", *re.split(r",\s", NO_WRITES)}), [],
-         "commands that are in no family of this test, and not in NO_WRITES")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--seed", type=int, default=1)
-        parser.add_argument("--full", action="store_true", help="try every interface, instead of a few at random")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    t.run("no command is left out", no_command_is_left_out)
-    with t.server() as source:
-        for path in "/imported", "/shop/dir", SECRET:
-            expect(t, pando(source, "create", "-p", path, "new"), 0)
-        for family in FAMILIES:
-            t.run(family.__name__.replace("_", " "), family_keeps_the_properties, family, source)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

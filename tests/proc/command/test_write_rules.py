@@ -1,20 +1,18 @@
-#!/usr/bin/env python3
 """The table of pando-keyspace(1): held locks, a keyspace's ACL and a key's spelling, against every way to write."""
 
 import base64
 import json
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
-from zkwire import ALL, EPHEMERAL, OPEN_ACL, READ  # noqa: E402
+import consul_cluster
+import httpapi
+import pandotest
+import web
+from command import Tool, expect, pando
+from zkwire import ALL, EPHEMERAL, OPEN_ACL, READ
+
+pytestmark = pytest.mark.quick
 
 FAILED, USAGE, NO_NODE, EXISTS, CONFLICT, NOT_EMPTY, DENIED = 1, 2, 3, 4, 5, 6, 7
 CLOSED = [(ALL, "ip", "127.0.0.1")]
@@ -24,7 +22,38 @@ def acl_of(client, path):
     return [tuple(entry) for entry in client.must("get_acl", path)[0]]
 
 
-def no_write_opens_a_keyspace(t, tool, client):
+@pytest.fixture(scope="module")
+def port():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def consul():
+    return consul_cluster.Client()
+
+
+@pytest.fixture(scope="module")
+def server(t, consul, port):
+    settings = {"etcdAddress": port.address, "consulAddress": consul.address}
+    with httpapi.serve(t, settings) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server, port, consul):
+    with server.client(timeout=600000) as client:
+        server.etcd = port
+        server.consul = consul
+        pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
+        yield client
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_no_write_opens_a_keyspace(t, tool, client):
     tool.must("keyspace", "create", "/open")
     tool.must("keyspace", "create", "--acl", "ip:127.0.0.1:cdrwa", "/shut")
     tool.must("create", "/open/db/k", "v")
@@ -94,7 +123,7 @@ def try_every_write(t, tool, client, top, before):
     t.eq(api.put("/nodes" + node).status, 200, "without ?protect")
 
 
-def no_command_breaks_a_lock(t, tool, client):
+def test_no_command_breaks_a_lock(t, tool, client):
     def etcd(verb, **body):
         t.eq(tool.server.etcd.request("POST", "/v3/" + verb, None, json.dumps(body)).status, 200, verb)
 
@@ -111,7 +140,7 @@ def no_command_breaks_a_lock(t, tool, client):
         try_every_write(t, tool, client, root + "/job", before)
 
 
-def a_lock_of_zookeeper(t, tool, client):
+def test_a_lock_of_zookeeper(t, tool, client):
     client.must("create", "/lock")
     for name in "x-lock-", "foreign_":
         node = client.must("create", "/lock/" + name, flags=3)
@@ -126,16 +155,7 @@ def a_lock_of_zookeeper(t, tool, client):
         tool.must("rm", node)
 
 
-def versions_that_have_wrapped(t, tool, client):
-    client.must("multi", [("create", "/old", b""), ("raise", "/old", 2**31 - 1, 0, 0)])
-    version = client.must("set", "/old", b"").version
-    tool.must("set", "-v", str(version), "/old", "a")
-    tool.fails(CONFLICT, "version", "set", "-v", str(version), "/old", "b")
-    t.eq(tool.server.api.put("/nodes/old?version=%d" % (version + 1), b"c").status, 200, "over HTTP")
-    t.eq(tool.server.api.txn({"op": "delete", "path": "/old", "version": version + 2}).status, 200, "in a transaction")
-
-
-def short_forms(t, tool, client):
+def test_short_forms(t, tool, client):
     api = tool.server.api
     tool.must("keyspace", "create", "/short")
     for node in "~/bare=", "dir/k=", "twice=", "~/twice=":
@@ -160,7 +180,14 @@ def short_forms(t, tool, client):
     t.eq([api.post("/txn?short", absent)["branch"] for _ in "12"], ["then", "else"], "a key named like a directory")
 
 
-def a_retry_learns_that_it_was_applied(t, tool, client):
+def test_the_search_of_a_transaction_is_bounded(t, tool, client):
+    client.must("multi", [("create", "/wide", b""), *(("create", "/wide/%d" % i, b"") for i in range(1000))])
+    for ops, outcome in (([{"op": "delete", "path": "/wide", "recursive": True}] * 1000, 413),
+                         ([{"op": "delete", "path": "/wide/%d" % i} for i in range(1000)], 200)):
+        t.eq(tool.server.api.post("/txn?short&protect", {"ops": ops}).status, outcome, ops[0])
+
+
+def test_a_retry_learns_that_it_was_applied(t, tool, client):
     api = tool.server.api
     tool.must("keyspace", "create", "/retry")
 
@@ -181,14 +208,7 @@ def a_retry_learns_that_it_was_applied(t, tool, client):
     t.eq([tool.must("get", "/again/" + name) for name in ("txn", "node")], ["kept"] * 2, "nothing was written")
 
 
-def the_search_of_a_transaction_is_bounded(t, tool, client):
-    client.must("multi", [("create", "/wide", b""), *(("create", "/wide/%d" % i, b"") for i in range(1000))])
-    for ops, outcome in (([{"op": "delete", "path": "/wide", "recursive": True}] * 1000, 413),
-                         ([{"op": "delete", "path": "/wide/%d" % i} for i in range(1000)], 200)):
-        t.eq(tool.server.api.post("/txn?short&protect", {"ops": ops}).status, outcome, ops[0])
-
-
-def a_key_that_is_also_a_prefix(t, tool, client):
+def test_a_key_that_is_also_a_prefix(t, tool, client):
     tool.must("keyspace", "create", "/both")
     for *words, target in ("cp", "-r", ["/both/copied"]), ("mv", ["/both/moved"]), ("delete", "-r", []):
         tool.must("put", "/both/db/host", "below")
@@ -199,7 +219,7 @@ def a_key_that_is_also_a_prefix(t, tool, client):
     expect(t, pando("-s", tool.server.hosts + "/both", "mv", "/db=", "/far="), 0, "not kept: the versions")
 
 
-def live_sessions(t, tool, client):
+def test_live_sessions(t, tool, client):
     t.eq([tool.json("put", "/solr/live/state", value)["created"] for value in "ab"], [True, False], "put")
     client.must("create", "/solr/live/node", b"", OPEN_ACL, EPHEMERAL)
     expect(t, tool.answering("n", "delete", "-r", "/solr"), FAILED, "live sessions own 1 node", "/solr/live/node")
@@ -208,19 +228,10 @@ def live_sessions(t, tool, client):
     tool.fails(NO_NODE, "no such node", "get", "/solr")
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    port, consul = web.Port(), consul_cluster.Client()
-    settings = {"etcdAddress": port.address, "consulAddress": consul.address}
-    with httpapi.serve(t, settings) as server, server.client(timeout=600000) as client:
-        server.etcd, server.consul = port, consul
-        pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
-        for case in (no_write_opens_a_keyspace, no_command_breaks_a_lock, a_lock_of_zookeeper, short_forms,
-                     the_search_of_a_transaction_is_bounded, a_retry_learns_that_it_was_applied,
-                     a_key_that_is_also_a_prefix, live_sessions, versions_that_have_wrapped):
-            t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+def test_versions_that_have_wrapped(t, tool, client):
+    client.must("multi", [("create", "/old", b""), ("raise", "/old", 2**31 - 1, 0, 0)])
+    version = client.must("set", "/old", b"").version
+    tool.must("set", "-v", str(version), "/old", "a")
+    tool.fails(CONFLICT, "version", "set", "-v", str(version), "/old", "b")
+    t.eq(tool.server.api.put("/nodes/old?version=%d" % (version + 1), b"c").status, 200, "over HTTP")
+    t.eq(tool.server.api.txn({"op": "delete", "path": "/old", "version": version + 2}).status, 200, "in a transaction")

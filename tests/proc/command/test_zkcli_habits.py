@@ -1,18 +1,15 @@
-#!/usr/bin/env python3
 """What people type in zkCli.sh means the same in pando shell."""
 
 import os
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import jvm  # noqa: E402
-import pandotest  # noqa: E402
-from command import PATIENCE, TOOL, Tool, environment  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import jvm
+from command import PATIENCE, TOOL, Tool, environment
+from terminal import Terminal
+
+pytestmark = [pytest.mark.quick, pytest.mark.no_asan]
 
 # As typed, and as stored.
 DATA = [('{"host":"a","port":9092}', '{"host":"a","port":9092}'), (r"C:\data\new", r"C:\data\new"),
@@ -46,7 +43,13 @@ def enter(term, line):
     term.prompt()
 
 
-def scripts(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server() as server:
+        yield server
+
+
+def test_scripts(t, server):
     tool = Tool(t, server)
     tool.must("shell", "--zkcli", data="\n".join(["# a comment"] + creates("/script")).encode())
     check_stored(t, server, "/script")
@@ -56,7 +59,9 @@ def scripts(t, server):
     check_stored(t, server, "/multi")
 
 
-def zkcli_agrees(t, server):
+@pytest.mark.interop
+@pytest.mark.jars
+def test_zkcli_agrees(t, server):
     if jvm.missing():
         t.skip("zkCli.sh is not installed")
     subprocess.run(jvm.zkcli("-server", server.hosts), input="\n".join(creates("/zkcli") + [""]).encode(),
@@ -64,7 +69,7 @@ def zkcli_agrees(t, server):
     check_stored(t, server, "/zkcli")
 
 
-def at_the_prompt(t, server):
+def test_at_the_prompt(t, server):
     term = prompt(server)
     for line in creates("/prompt"):
         enter(term, line)
@@ -76,7 +81,7 @@ def at_the_prompt(t, server):
 PATTERNS = r"^\(a\)\*$", r"\\server\share", r"is=a\?$", r".*\[a\].*", r"\$[0-9]+", 'a:{"b":"c"}'
 
 
-def other_scripts_keep_their_values(t, server):
+def test_other_scripts_keep_their_values(t, server):
     tool = Tool(t, server)
     tool.must("shell", data=b"create /same 'two words'\n# comment\nconfig set app key='a b'\n")
     for command in "shell", "multi":
@@ -96,7 +101,7 @@ def other_scripts_keep_their_values(t, server):
         tool.fails(2, "pandod --restore", "restore", *words)
 
 
-def older_arguments(t, server):
+def test_older_arguments(t, server):
     tool = Tool(t, server)
     tool.must("create", "-p", "/old/child")
     t.eq(tool.must("-server", server.hosts, "-timeout", "5000", "ls", "/old", "true", PANDO_SERVERS="wrong:1"),
@@ -117,7 +122,7 @@ def older_arguments(t, server):
         tool.fails(2, "`members", *command)
 
 
-def watches(t, server):
+def test_watches(t, server):
     tool = Tool(t, server)
     tool.must("create", "/w", "x")
 
@@ -133,7 +138,7 @@ def watches(t, server):
     tool.fails(3, "no such watch", "shell", data=b"get -w /w\nremovewatches /w -c\n")
 
 
-def history_has_no_passwords(t, server):
+def test_history_has_no_passwords(t, server):
     history = os.path.join(server.folder, "history")
     with open(history, "w", encoding="utf-8") as old:
         old.write("_HiStOrY_V2_\ncount\nsetAcl\\040/n\\040auth:ann:hunter2:cdrwa\n")
@@ -150,7 +155,7 @@ def history_has_no_passwords(t, server):
     t.ok(all(word in text for word in ("count", "/digest", "auth::r")), "the other lines: %r" % text)
 
 
-def completion(t, server):
+def test_completion(t, server):
     tool = Tool(t, server)
     names = ["a%05d" % i for i in range(10050)] + ["b"]
     tool.must("load", data="".join('{"path":"/many/%s"}\n' % name for name in names).encode())
@@ -165,17 +170,3 @@ def completion(t, server):
     term.prompt()
     term.type("\x04")
     t.eq(term.wait(), 0, "status")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server() as server:
-        for test in (scripts, zkcli_agrees, at_the_prompt, other_scripts_keep_their_values, older_arguments, watches,
-                     history_has_no_passwords, completion):
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

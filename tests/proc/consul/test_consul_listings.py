@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 """A listing leaves out the keys that its token may not read. With --consul, a real Consul gives the same answers."""
 
 import contextlib
 import json
-import pathlib
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import consul_cluster  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from consul_cluster import Client, index_of  # noqa: E402
+import command
+import consul_cluster
+import logins
+import pandotest
+import web
+from consul_cluster import Client, index_of
 
 ADMIN, TOKEN = "super:right", "5f0c0000-0000-0000-0000-000000000000"
 IDENTITY = "digest:" + logins.digest_id("token:" + TOKEN)
@@ -76,7 +72,12 @@ def listed(client, prefix):
     return [entry["Key"] for entry in reply.json] if reply.status == 200 else reply.status
 
 
-def listings(t, start):
+@pytest.mark.parametrize("start", [
+    pytest.param(real_consul, id="Consul's policies", marks=pytest.mark.when(consul=True)),
+    pytest.param(roles, id="roles", marks=pytest.mark.when(consul=False)),
+    pytest.param(acls, id="ACLs", marks=pytest.mark.when(consul=False)),
+])
+def test_listings(t, start):
     with start(t) as (admin, mail):
         for prefix, keys in (("config/mail,default/", 404), ("config/mail,prod/", 404), ("config/mail/", READABLE[1:]),
                              ("config/mail.yml", READABLE[:1]), ("config/mail", READABLE), ("", READABLE)):
@@ -93,22 +94,8 @@ def listings(t, start):
             t.eq([entry["Value"] for entry in web.read_reply(sock).json], ["Mg==", "MQ==", "MQ=="], "one that is woken")
 
 
-def closed_directories(t):
+@pytest.mark.when(consul=False)
+def test_closed_directories(t):
     with pandod(t, closing("config"), closing("config/mail/db")) as (_, mail):
         t.eq([listed(mail, prefix) for prefix in ("", "config/", "config/ma", "config/mail", "config/mail.yml")],
              [404, 404, 404, ["config/mail/port"], ["config/mail.yml"]], "they hide the names that a prefix lacks")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, consul_cluster.add_option))
-    if t.options.consul:
-        t.run("Consul's policies", listings, real_consul)
-    else:
-        t.run("roles", listings, roles)
-        t.run("ACLs", listings, acls)
-        t.run("closed directories", closed_directories)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

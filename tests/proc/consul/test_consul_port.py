@@ -1,25 +1,23 @@
-#!/usr/bin/env python3
 """What Consul's port adds to Consul's answers: blocking queries, limits, logins, TLS, and its keys as znodes.
 tests/apps/test_consul_differential.py compares the answers themselves."""
 
 import contextlib
 import json
-import pathlib
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import consul_cluster  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from consul_cluster import Client, b64, index_of  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import command
+import consul_cluster
+import logins
+import pandotest
+import pki
+import web
+from consul_cluster import Client, b64, index_of
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.threads, pytest.mark.gate(stage="thread")]
 
 USAGE = 2
 
@@ -43,7 +41,7 @@ def wait_for_watches(server, count):
     wait_until(lambda: pandotest.metric(server, "zk_pando_key_watches") == count, "%d waiting queries" % count)
 
 
-def scopes_and_the_agent(t):
+def test_scopes_and_the_agent(t):
     with serving(t) as server:
         c = server.consul
         for scope in "Namespace", "Partition":
@@ -63,7 +61,7 @@ def scopes_and_the_agent(t):
              ({int}, str), "what Orbitz's client requires")
 
 
-def blocking_queries(t):
+def test_blocking_queries(t):
     with serving(t) as server, contextlib.ExitStack() as stack:
         c = server.consul
         missing = c.read("a/", recurse="")
@@ -107,7 +105,7 @@ def blocking_queries(t):
         wait_for_watches(server, 1)
 
 
-def index_beside_a_new_key(t):
+def test_index_beside_a_new_key(t):
     with serving(t) as server:
         c = server.consul
         for directory in "config/", "":
@@ -125,7 +123,7 @@ def index_beside_a_new_key(t):
             t.ok(index < index_of(c.read(shop, recurse="")) < index_of(c.read(directory + "web.yml")), "a deletion")
 
 
-def lock_delay(t):
+def test_lock_delay(t):
     with serving(t) as server:
         c = server.consul
         for delay, nanoseconds in (5, 5 * 10 ** 9), (10 ** 6, 10 ** 6), ("0.25s", 250 * 10 ** 6), ("5m", 60 * 10 ** 9):
@@ -143,7 +141,7 @@ def lock_delay(t):
         t.eq((c.entry("long/x"), c.put("long/x", acquire=waiter)), (None, False), "a delay outlasts a restart")
 
 
-def refusals(t):
+def test_refusals(t):
     with serving(t, {"consulDatacenter": "east"}) as server:
         c = server.consul
         check = {"Verb": "check-index", "Key": "a"}
@@ -177,7 +175,7 @@ def refusals(t):
         t.eq([c.must("GET", "status/leader")], c.must("GET", "status/peers"), "a standalone server")
 
 
-def keys_are_znodes(t):
+def test_keys_are_znodes(t):
     with serving(t) as server:
         c, tool = server.consul, command.Tool(t, server)
         c.put("app/db/host", "one", flags=2 ** 64 - 1)
@@ -203,13 +201,13 @@ def keys_are_znodes(t):
         t.ok("deleted" in tool.must(*remedy), "why a session has ended")
 
 
-def root_made_by_hand(t):
+def test_root_made_by_hand(t):
     with serving(t) as server:
         command.Tool(t, server).must("keyspace", "create", "/consul")
         t.ok(server.consul.put("k", "v"), "it has Consul's dialect")
 
 
-def lenient_input(t):
+def test_lenient_input(t):
     with serving(t) as server:
         c = server.consul
         value = b64(b"x" * 100)
@@ -220,7 +218,7 @@ def lenient_input(t):
         t.eq(c.call("PUT", "session/create", '{"TTL": "0.0001s"}').status, 500, "a short TTL is not an endless one")
 
 
-def as_consul_serves_them(t):
+def test_as_consul_serves_them(t):
     with serving(t) as server:
         c, key = server.consul, "ü" * 16384
         t.eq(c.call("PUT", "kv/" + key, "v").status, 200, "the longest key, all of it escaped")
@@ -238,7 +236,7 @@ def as_consul_serves_them(t):
              [("k", None), ("k", b64(b"v")), ("k", b64(b"v"))], "get-or-empty around a write")
 
 
-def wiped_server(t):
+def test_wiped_server(t):
     with serving(t) as server:
         earlier = server.consul.session(TTL="15s")
     with serving(t) as server:
@@ -247,7 +245,7 @@ def wiped_server(t):
         t.eq(c.call("PUT", "session/renew/" + earlier).status, 404, "is not the first of the old one")
 
 
-def restored_backup(t):
+def test_restored_backup(t):
     with tempfile.TemporaryDirectory() as folder:
         backup, data = folder + "/backup", folder + "/data"
         with serving(t, {"backupFromLoopback": "true"}) as server:
@@ -271,7 +269,7 @@ def with_token(c, token):
     return other
 
 
-def tokens(t):
+def test_tokens(t):
     settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest",
                 "consulOwner": "digest:" + logins.digest_id("token:5f0c-secret"),
                 logins.SUPER_DIGEST: logins.digest_id("super:right")}
@@ -295,7 +293,7 @@ def tokens(t):
         t.ok("digest:token:" in acl and "secret" not in acl + server.stderr(), "the ACL: " + acl)
 
 
-def tls(t):
+def test_tls(t):
     with tempfile.TemporaryDirectory() as folder:
         ca, port = pki.CA(folder), web.Port()
         with t.server({"consulAddress": port.address, "consulTls": "true", "consulOwner": "x509:CN=vault",
@@ -306,7 +304,7 @@ def tls(t):
             t.eq((vault.read("secret").status, other.read("secret").status), (200, 403), "which is its login")
 
 
-def configuration(t):
+def test_configuration(t):
     both = ["--consul", "127.0.0.1:0", "--etcd", "127.0.0.1:0"]
     with tempfile.TemporaryDirectory() as folder:
         for words, text in ((["--consul", "8500"], "not an address with a port"),
@@ -321,7 +319,7 @@ def configuration(t):
         t.ok(b"consulRoot is an ordinary znode" in server.consul.call("PUT", "kv/k").body, "a root that is taken")
 
 
-def a_failed_transaction_writes_nothing(t):
+def test_a_failed_transaction_writes_nothing(t):
     """The words are those of Consul 1.7."""
     with serving(t) as server:
         failed_transactions(t, server.consul)
@@ -353,23 +351,9 @@ def failed_transactions(t, c):
     t.eq(c.entry("k")["ModifyIndex"], index, "the key after those")
 
 
-def top_shows_its_clients(t):
+def test_top_shows_its_clients(t):
     with serving(t, {"4lw.commands.whitelist": "*", "ioThreads": 2}) as server:
         for _ in range(20):
             server.consul.read("k")
         rows = [line.split() for line in command.Tool(t, server).must("top", "-n", "1", "-d", "100ms").splitlines()]
         t.eq([(row[0], int(row[3]) >= 20) for row in rows if "http" in row], [(web.HOST, True)], "one row for all")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (scopes_and_the_agent, blocking_queries, lock_delay, refusals, keys_are_znodes, root_made_by_hand,
-                 lenient_input, wiped_server, restored_backup, tokens, tls, configuration, index_beside_a_new_key,
-                 as_consul_serves_them, a_failed_transaction_writes_nothing,
-                 top_shows_its_clients):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

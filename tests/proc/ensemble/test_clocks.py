@@ -1,20 +1,17 @@
-#!/usr/bin/env python3
 """Wall clocks that are wrong, jump, or differ between members, and hosts that are suspended."""
 
-import os
 import subprocess
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from shifted_clocks import ShiftedClocks  # noqa: E402
+import pandotest
+import zkwire
+from command import TOOL
+from pandotest import wait_until
+from shifted_clocks import ShiftedClocks
+
+pytestmark = pytest.mark.no_asan
 
 YEAR = 365 * 24 * 3600
 HOUR_MS = 3600 * 1000
@@ -54,7 +51,14 @@ def sweep(server):
     wait_until(lambda: not exists(server, "/short"), "a short TTL to expire")
 
 
-def jumps(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("elapsed time is pando's own")
+
+
+def test_jumps(t):
+    """TTLs ignore jumps of the wall clock, and Stats follow them."""
     with Shifted(t) as e:
         leader = e.at_level_3()
         create_ttl(leader, "/hour", HOUR_MS)
@@ -80,7 +84,8 @@ def jumps(t):
             t.eq(round((c.must("get", "/n0")[1].ctime / 1000 - time.time()) / YEAR), 1, "stored Stats stay")
 
 
-def skew(t):
+def test_skew(t):
+    """Skew between members is reported."""
     def status():
         done = subprocess.run([TOOL, "-s", e.hosts, "status"], capture_output=True, text=True,
                               check=False)
@@ -99,7 +104,8 @@ def skew(t):
         wait_until(lambda: "no more clock skew" in leader.stderr(), "the all-clear")
 
 
-def suspended(t):
+def test_suspended(t):
+    """The time of a suspend counts as time without a leader."""
     with Shifted(t) as e:
         sleeper = e.others(e.wait_whole())[0]
         client = sleeper.client(timeout=600000)
@@ -117,18 +123,3 @@ def suspended(t):
         e.make_lead(sleeper)
         sweep(sleeper)
         t.eq(sleeper.terminate(), 0, "its timers go on working")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("elapsed time is pando's own")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("TTLs ignore jumps of the wall clock, and Stats follow them", jumps)
-    runner.run("skew between members is reported", skew)
-    runner.run("the time of a suspend counts as time without a leader", suspended)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

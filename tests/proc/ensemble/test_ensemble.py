@@ -1,110 +1,107 @@
-#!/usr/bin/env python3
 """Ensembles of three real servers, hurt under load in every way that a test can: see the files in
 trials/. Nothing that was acknowledged may be lost or doubled, and every history has to be
 linearizable.
 
-What cuts wires or fills disks runs in namespaces of its own, with --spaces; where that is not
+What cuts wires or fills disks runs in namespaces of its own, in the variant spaces; where that is not
 permitted, it is skipped. With --zookeeper the same trials run on an ensemble of ZooKeeper's.
 """
 
+import contextlib
+import itertools
 import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [HERE, os.path.join(HERE, "../..", "lib/python"), os.path.join(HERE, "../zookeeper")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import sweep  # noqa: E402
-import trials  # noqa: E402
-import trials.crashes  # noqa: E402,F401
-import trials.partitions  # noqa: E402,F401
-import trials.sessions  # noqa: E402,F401
-import trials.standing  # noqa: E402,F401
-import trials.storm  # noqa: E402,F401
-import trials.disks  # noqa: E402,F401
-import trials.members  # noqa: E402,F401
-import trials.one_tree  # noqa: E402,F401
-import trials.edits  # noqa: E402,F401
-import trials.bootstrap  # noqa: E402,F401
-import trials.care  # noqa: E402,F401
+import ensemble
+import pandotest
+import sweep
+import trials
+from variants import Variant
+
+# In the order in which their cases run.
+# isort: off
+import trials.crashes  # noqa: F401
+import trials.partitions  # noqa: F401
+import trials.sessions  # noqa: F401
+import trials.standing  # noqa: F401
+import trials.storm  # noqa: F401
+import trials.disks  # noqa: F401
+import trials.members  # noqa: F401
+import trials.one_tree  # noqa: F401
+import trials.edits  # noqa: F401
+import trials.bootstrap  # noqa: F401
+import trials.care  # noqa: F401
+
+OPTIONS = {
+    "spaces": False,  # the trials that need namespaces; else the others
+    "rounds": 1,  # how often each trial hurts
+    "seed": None,  # of the storm, to throw the same dice again
+    "seconds": 0,  # begin again with all trials until so much time has passed
+}
+VARIANTS = [
+    Variant("plain", parts=3),
+    Variant("spaces", pytest.mark.gate(stage="address"), spaces=True),
+    Variant("long", pytest.mark.long, pytest.mark.alone, rounds=5, seconds=3600.0),
+    Variant("spaces-long", pytest.mark.long, pytest.mark.alone, spaces=True, rounds=5, seconds=3600.0),
+]
 
 # Logs that are short, so that whoever was away needs the state; and that is written all the time.
 SETTINGS = {"stateIntervalMs": 50, "logSegmentBytes": 2 << 20, "logRetainBytes": 0,
             "jute.maxbuffer": 200000}
 
 
-class Runner(pandotest.Runner):
-    """Keeps an ensemble for the trials that share one."""
-
-    shared = None
-
-    @property
-    def rounds(self):
-        return self.options.rounds
-
-    def ensemble(self, settings=None, **kwargs):
-        return ensemble.Ensemble(self.server_class,
-                                 settings={**({} if self.real else SETTINGS), **(settings or {})},
+@pytest.fixture(scope="module")
+def t(t):
+    """With what the trials need of it."""
+    def make_ensemble(settings=None, **kwargs):
+        return ensemble.Ensemble(t.server_class, settings={**({} if t.real else SETTINGS), **(settings or {})},
                                  **kwargs)
 
-    def close(self):
-        if self.shared:
-            self.shared.close()
-        self.shared = None
-
-    def trial(self, rule):
-        """Runs one; what it broke is mended, or thrown away."""
-        if rule.own:
-            self.close()
-            self.run(rule.name, rule.function)
-            return
-
-        def whole(t):
-            if not self.shared:
-                self.shared = self.ensemble()
-            rule.function(t, self.shared)
-            self.shared.mend()
-        before = self.failed_tests
-        self.run(rule.name, whole)
-        if self.failed_tests > before and self.shared:
-            for server in self.shared:
-                print("# server %d said:\n%s" % (server.number, server.stderr()[-3000:]), flush=True)
-                server.keep = bool(os.environ.get("PANDO_KEEP"))
-            self.close()
+    if t.options.spaces:
+        ensemble.must_enter()
+    t.ensemble, t.rounds = make_ensemble, t.options.rounds
+    return t
 
 
-def more(parser):
-    parser.add_argument("--spaces", action="store_true",
-                        help="the trials that need namespaces; else the others")
-    parser.add_argument("--module", help="faulty_disk.so, for disks that are slow")
-    parser.add_argument("--rounds", type=int, default=1, help="how often each trial hurts; default 1")
-    parser.add_argument("--seed", type=int, help="of the storm, to throw the same dice again")
-    parser.add_argument("--seconds", type=float, default=0,
-                        help="begin again with all trials until so much time has passed")
+@pytest.fixture(scope="module")
+def shared(t):
+    with pandotest.Shared(t, t.ensemble) as shared:
+        yield shared
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__, more)
-    if options.spaces:
-        ensemble.enter()
-        if ensemble.uncuttable:
-            pandotest.lacks_privilege(ensemble.uncuttable)
-    runner = Runner(options, server_class)
-    deadline = time.monotonic() + options.seconds
-    rules = sorted((rule for rule in trials.RULES if rule.spaces == options.spaces), key=lambda rule: rule.own)
+def rules(options):
+    return sorted((rule for rule in trials.RULES if rule.spaces == options.spaces), key=lambda rule: rule.own)
+
+
+def try_rule(t, shared, rule):
+    """What it broke is mended, or thrown away."""
+    if rule.own:
+        shared.close()
+        rule.function(t)
+        return
+    e, has_passed = shared.get(), False
     try:
-        while True:
-            for rule in sweep.part(rules):
-                runner.trial(rule)
-            if time.monotonic() >= deadline or runner.failed_tests:
-                break
+        rule.function(t, e)
+        e.mend()
+        has_passed = not t.failures
     finally:
-        runner.close()
-    runner.finish()
+        for server in () if has_passed else e:
+            print("# server %d said:\n%s" % (server.number, server.stderr()[-3000:]), flush=True)
+            server.keep = bool(os.environ.get("PANDO_KEEP"))
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize_by("rule", lambda options: {rule.name: rule for rule in sweep.part(options, rules(options))})
+def test_trial(t, shared, rule):
+    try_rule(t, shared, rule)
+
+
+@pytest.mark.parametrize_by("seconds", lambda options: {"timed": options.seconds} if options.seconds else {})
+def test_all_trials_again_and_again(t, shared, seconds):
+    deadline = time.monotonic() + seconds
+    for rule in itertools.cycle(sweep.part(t.options, rules(t.options))):
+        print(rule.name, flush=True)
+        with contextlib.suppress(pytest.skip.Exception):  # test_trial has reported it
+            try_rule(t, shared, rule)
+        if t.failures or time.monotonic() >= deadline:
+            break

@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
 """One small request can keep every member busy for longer than the election timeout. The leader stays, and so do the
 sessions of other clients."""
 
 import contextlib
 import json
-import pathlib
-import sys
 
+import pytest
 from kazoo.client import KazooClient
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import etcd_cluster
+from consul_cluster import b64
+from ensemble import Ensemble
+from zkwire import EPHEMERAL
 
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from zkwire import EPHEMERAL  # noqa: E402
+pytestmark = [pytest.mark.long, pytest.mark.alone]
 
 LONG_MS = 600000
 KEYS, NODES, BATCH = 100000, 250000, 125
@@ -53,7 +49,8 @@ def a_session(server):
     return client.close_session
 
 
-def remove(t, fill):
+@pytest.mark.parametrize("fill", [a_prefix, a_lease, a_session])
+def test_removal(t, fill):
     with Ensemble(t.server_class, start=False) as e, contextlib.ExitStack() as stack:
         for server in e:
             etcd_cluster.open_port(server, server.own)
@@ -72,14 +69,3 @@ def remove(t, fill):
             t.ok(client.retry(client.exists, node), f"the session on server {server.number} lives")
             t.ok(server.metric("zk_znode_count") < BATCH, f"server {server.number} has removed them")
             t.eq(server.metric("zk_pando_term"), term, f"the term of server {server.number}")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for fill in (a_prefix, a_lease, a_session):
-        t.run(fill.__name__.replace("_", " "), remove, fill)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

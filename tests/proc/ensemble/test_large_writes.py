@@ -1,19 +1,22 @@
-#!/usr/bin/env python3
 """Writes as large as the configuration allows reach every member of an ensemble, without an election."""
 
 import contextlib
 import os
-import pathlib
 import subprocess
-import sys
 import zlib
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import pandotest
+from ensemble import Ensemble
+from variants import Variant
+
+OPTIONS = {"slow_link": False}  # only the test that needs network namespaces
+pytestmark = [pytest.mark.no_asan, pytest.mark.alone]
+VARIANTS = [
+    Variant("plain"),
+    Variant("slow-link", slow_link=True),
+]
 
 SESSION_MS = 300000
 # The state file is synced in slices, hundreds for each value, which takes minutes on a busy disk.
@@ -45,7 +48,16 @@ def catch_up(e, member):
     e.wait_whole()
 
 
-def seventy_mebibytes(t):
+@pytest.fixture
+def traffic_shaping(own_network):
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    if subprocess.run(shaping("lo"), check=False).returncode != 0:
+        pandotest.skip("this kernel cannot shape traffic")
+
+
+@pytest.mark.when(slow_link=False)
+def test_seventy_mebibytes(t):
+    """70 MiB: directly, forwarded, from the log, to a member with small limits."""
     # Long timeouts, so that a loaded test machine causes no election; slow_link covers the timing.
     with Ensemble(t.server_class, settings={**LARGE, "electionTimeoutMs": 2000}, start=False) as e:
         small = e[3]
@@ -76,7 +88,9 @@ def seventy_mebibytes(t):
         t.ok(all("too slowly" not in server.stderr() for server in e), "no connection was dropped")
 
 
-def in_a_snapshot(t):
+@pytest.mark.when(slow_link=False)
+def test_in_a_snapshot(t):
+    """70 MiB in a snapshot."""
     with Ensemble(t.server_class, settings={**LARGE, "logRetainBytes": 0, "electionTimeoutMs": 2000}) as e:
         leader = e.wait_whole()
         away = e.others(leader)[0]
@@ -97,8 +111,12 @@ def shaping(device):
     return f"tc qdisc add dev {device} root tbf rate 32mbit burst 128k latency 50ms".split()
 
 
-def slow_link(t):
-    """Each entry takes several election timeouts to arrive, and the heartbeats queue up behind it."""
+@pytest.mark.when(slow_link=True)
+@pytest.mark.usefixtures("traffic_shaping")
+def test_slow_link(t):
+    """A write that takes longer than the election timeout.
+
+    Each entry takes several election timeouts to arrive, and the heartbeats queue up behind it."""
     with Ensemble(t.server_class, settings=LARGE) as e:
         for server in e:
             subprocess.run(e.prefix(server.number) + shaping("wire"), check=True)
@@ -110,27 +128,3 @@ def slow_link(t):
             client.must("create", "/large", value_of(8))
         t.eq(terms(e), before, "the term")
         t.eq(leader.mode(), "leader", "the old leader")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--slow-link", action="store_true", help="only the test that needs network namespaces")
-
-    options, server_class = pandotest.arguments(__doc__, more)
-    runner = pandotest.Runner(options, server_class)
-    if options.slow_link:
-        ensemble.enter()
-        os.environ["PATH"] += ":/usr/sbin:/sbin"
-        if ensemble.uncuttable:
-            pandotest.lacks_privilege(ensemble.uncuttable)
-        if subprocess.run(shaping("lo"), check=False).returncode != 0:
-            pandotest.skip("this kernel cannot shape traffic")
-        runner.run("a write that takes longer than the election timeout", slow_link)
-    else:
-        runner.run("70 MiB: directly, forwarded, from the log, to a member with small limits", seventy_mebibytes)
-        runner.run("70 MiB in a snapshot", in_a_snapshot)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,20 +1,13 @@
-#!/usr/bin/env python3
 """Whether the judge of histories (tests/lib/python/linear.py) can be believed: it is held against a plain
 search through all orders, against histories that a real register made, and against violations that
 were planted in them."""
 
 import itertools
-import os
 import random
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
-
-import linear  # noqa: E402
-import pandotest  # noqa: E402
-from linear import Op  # noqa: E402
-from zkwire import BADVERSION, NODEEXISTS, NONODE, OK  # noqa: E402
+import linear
+from linear import Op
+from zkwire import BADVERSION, NODEEXISTS, NONODE, OK
 
 
 def run(state, kind, version, value):
@@ -76,7 +69,8 @@ def make(dice, clients, length, unknown):
     return [op for op in ops if op.kind != "get" or op.result]
 
 
-def like_all_orders(t):
+def test_like_all_orders(t):
+    """Linear: it says what a search through all orders says."""
     dice, answers = random.Random(1), [0, 0]
     for n in range(2000):
         ops = [op._replace(zxid=0) for op in make(dice, 3, 5, 0.2)]
@@ -93,15 +87,18 @@ def like_all_orders(t):
     t.ok(min(answers) > 100, "both answers occurred often: %r" % answers)
 
 
-def good(t):
+def test_good(t):
+    """Linear: what a register did is linearizable."""
     dice = random.Random(2)
     for clients, length, unknown in ((2, 300, 0), (8, 1000, 0.02), (8, 200, 0.2), (12, 500, 0.05)):
         for _ in range(3):
             t.eq(linear.judge(make(dice, clients, length, unknown)), None, "%d clients" % clients)
 
 
-def planted(t):
-    """Each change of a good history that no register can explain; how many operations tell it."""
+def test_planted(t):
+    """Linear: what no register does is found, and told briefly.
+
+    Each change of a good history that no register can explain; how many operations tell it."""
     def swap(ops, wanted, change):
         """Changes the first operation, late enough, for which wanted()."""
         for n in range(len(ops) // 2, len(ops)):
@@ -143,15 +140,3 @@ def planted(t):
     b = Op(2, "/b", "create", -1, "2", 2, 3, (OK,), 6)
     t.ok("smaller zxid" in (linear.judge([a, b]) or ""), "zxids go the other way than time")
     t.eq(linear.judge([a, b._replace(begin=0.5)]), None, "at the same time they may")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("linear: it says what a search through all orders says", like_all_orders)
-    runner.run("linear: what a register did is linearizable", good)
-    runner.run("linear: what no register does is found, and told briefly", planted)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 """What the servers do when a site is lost: three voters, and an observer as their standby."""
 
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / name) for name in ("lib/python", "docs")]
+import pytest
 
-import ensemble  # noqa: E402
-import pages  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect  # noqa: E402
-from deployment import Deployment  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import pages
+from command import expect
+from deployment import Deployment
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.no_asan, pytest.mark.usefixtures("own_network")]
 
 GUIDE = pages.read(pages.ROOT / "docs/operate/backup.md").split("## Losing a site")[1]
 VOTERS, STANDBY = [1, 2, 3], 4
@@ -32,7 +28,14 @@ def promote(d, settings=""):
     return text
 
 
-def lose_site(t, d):
+@pytest.fixture(scope="module")
+def d(t):
+    with Deployment(t.server_class, STANDBY) as d:
+        yield d
+
+
+def test_lose_site(t, d):
+    """The promoted standby serves what it had."""
     standby, at_standby = d[STANDBY], f"pando -s {d[STANDBY].host} "
     d.run(f"pando setup prod {' '.join(d[n].host for n in VOTERS)} --observers {standby.host}\n"
           "printf '%s\\n' minSessionTimeout=3000 maxSessionTimeout=3000 >>prod/ensemble.conf; pando setup prod")
@@ -57,7 +60,8 @@ def lose_site(t, d):
     expect(t, d.shell(AS_APP + at_standby + "whoami"), 0, "app")  # the guide warns of this
 
 
-def old_site_wakes(t, d):
+def test_old_site_wakes(t, d):
+    """The old site can neither stop nor overwrite it."""
     d.heal()
     for number in VOTERS:
         d[number].start()
@@ -68,7 +72,8 @@ def old_site_wakes(t, d):
     t.eq(d.run(f"pando -s {d[STANDBY].host} --linearizable get /value").strip(), "new", "the standby's tree")
 
 
-def old_site_rejoins(t, d):
+def test_old_site_rejoins(t, d):
+    """The old site rejoins, and the standby observes again."""
     for number in VOTERS:
         d[number].terminate()
         d.run(offline(d[number], "--set-aside"))
@@ -81,7 +86,8 @@ def old_site_rejoins(t, d):
     t.eq(d.run(f"pando -s {d[1].host} --linearizable get /value").strip(), "new", "the old site has the new tree")
 
 
-def waits(t, d):
+def test_waits(t, d):
+    """A promoted standby waits out the old lock holders."""
     for number in VOTERS:
         d[number].kill9()
     expect(t, (0, promote(d, " --set maxSessionTimeout=3600000")), 0, "waits 3600 s")
@@ -89,20 +95,3 @@ def waits(t, d):
         wait_until(lambda: WAITING in d[STANDBY].words("diag") or d[STANDBY].mode(), "its election")
         t.ok(not d[STANDBY].probe(), f"no session {when}")
         d[STANDBY].restart()
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    with Deployment(t.server_class, STANDBY) as d:
-        t.run("the promoted standby serves what it had", lose_site, d)
-        t.run("the old site can neither stop nor overwrite it", old_site_wakes, d)
-        t.run("the old site rejoins, and the standby observes again", old_site_rejoins, d)
-        t.run("a promoted standby waits out the old lock holders", waits, d)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 """Ensembles with a member whose server id is 0."""
 
 import os
 import re
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import pandotest
+from command import TOOL
+from ensemble import Ensemble
+from pandotest import wait_until
 
 SETTINGS = {"reconfigEnabled": "true", "skipACL": "yes"}
 
@@ -29,7 +25,14 @@ def write_everywhere(t, e, path):
                  "server %d has every write" % server.number)
 
 
-def from_zero(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("feature versions are pando's own")
+
+
+def test_from_zero(t):
+    """Members numbered from 0 lead, follow, resync and restart."""
     with Ensemble(t.server_class, count=2, settings=SETTINGS, start=False) as e:
         e.add(0)
         for server in e:
@@ -65,16 +68,3 @@ def from_zero(t):
             server.start()
         e.wait_whole()
         write_everywhere(t, e, "/restarted")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("feature versions are pando's own")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("members numbered from 0 lead, follow, resync and restart", from_zero)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 """What an ensemble makes of the server lines in its members' configurations."""
 
 import contextlib
-import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from pandotest import free_port, wait_until  # noqa: E402
+import pandotest
+from pandotest import free_port, wait_until
+
+pytestmark = [pytest.mark.threads, pytest.mark.gate(stage="address"), pytest.mark.gate(stage="thread")]
 
 
 def lines(numbers):
@@ -50,14 +47,23 @@ def listed(client):
     return wait_until(look, "the list is in the tree")
 
 
-def moved(t):
-    """Nobody is where the ensemble's own list has it, so nobody can agree on a new one either."""
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("this is pandod's own manner")
+
+
+def test_moved(t):
+    """An ensemble whose servers have all moved.
+
+    Nobody is where the ensemble's own list has it, so nobody can agree on a new one either."""
     with three(lines((1, 2, 3))) as servers:
         with servers[0].client() as c:
             c.must("create", "/a", b"before")
             old = listed(c)
         restart_all(servers, lines((1, 2, 3)))
         for s in servers:
+            pandotest.wait_until(lambda: "Mode: " in s.word("srvr"), "it to serve")
             with s.client() as c:
                 c.must("sync", "/a")
                 t.eq(c.must("get", "/a")[0], b"before", "the tree is there")
@@ -66,8 +72,10 @@ def moved(t):
             t.eq(listed(c), old, "the list stays until somebody changes it")
 
 
-def other_lines(t):
-    """The ensemble's list counts, and a start tells where the configuration has another."""
+def test_other_lines(t):
+    """Lines of servers that do not belong to it.
+
+    The ensemble's list counts, and a start tells where the configuration has another."""
     first = lines((1, 2, 3))
     with three(first) as servers:
         with servers[0].client() as c:
@@ -82,23 +90,3 @@ def other_lines(t):
         t.ok("server 3 is a member, but" in said, "of the missing line: %r" % said)
         with servers[0].client() as c:
             t.eq(listed(c), old, "the list is as before")
-
-
-TESTS = [
-    ("an ensemble whose servers have all moved", moved),
-    ("lines of servers that do not belong to it", other_lines),
-]
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("this is pandod's own manner")
-    runner = pandotest.Runner(options, server_class)
-    for name, function in TESTS:
-        runner.run(name, function)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

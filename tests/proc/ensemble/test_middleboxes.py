@@ -1,24 +1,22 @@
-#!/usr/bin/env python3
 """Firewalls and proxies between members, in a network namespace: they refuse connections to processes that are
 running, and keep connections open that carry nothing."""
 
 import contextlib
-import os
 import shutil
 import subprocess
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from roaming import Roamer  # noqa: E402
-from slow_links import SlowEnsemble  # noqa: E402
+import built
+import ensemble
+import pandotest
+import zkwire
+from pandotest import wait_until
+from roaming import Roamer
+from slow_links import SlowEnsemble
+
+pytestmark = pytest.mark.no_asan
 
 TIMEOUT_S = 6
 NFT = shutil.which("nft") or shutil.which("nft", path="/usr/sbin:/sbin")
@@ -43,7 +41,7 @@ class Proxied(SlowEnsemble):
     """Started, on the namespace's loopback, with a proxy in front of each member."""
 
     def __init__(self, t):
-        super().__init__(t.server_class, os.environ["PANDO_DETOUR"], 0)
+        super().__init__(t.server_class, built.DETOUR, 0)
         for server in self:
             server.start()
 
@@ -74,13 +72,24 @@ def check_promise(t, e, fault):
     t.ok(early < 0, "the next holder starts %.1f s before the first one has to stop" % early)
 
 
-def rejecting_firewall(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("ZooKeeper promises less")
+    if NFT is None:
+        pandotest.skip("there is no nft command (package nftables)")
+    ensemble.must_enter()
+
+
+def test_rejecting_firewall(t):
+    """A firewall that rejects a member's peer traffic hastens no expiry."""
     with ensemble.Ensemble(t.server_class) as e:
         check_promise(t, e, lambda member: subprocess.run([*e.wires.prefix(member.number), NFT, "-f", "-"],
                                                           input=REJECT_PEERS, check=True))
 
 
-def killed_proxy(t):
+def test_killed_proxy(t):
+    """A killed proxy hastens no expiry."""
     def kill(member):
         e.proxy(member).close()
         e.proxy(member).break_connections()
@@ -89,7 +98,8 @@ def killed_proxy(t):
         check_promise(t, e, kill)
 
 
-def replaced_member(t):
+def test_replaced_member(t):
+    """A replacement does not assume that its predecessor is dead."""
     def replace(member):
         stack.callback(member.close)
         successor = e.servers[member.number] = e.kind(e, member.number)
@@ -101,7 +111,8 @@ def replaced_member(t):
         check_promise(t, e, replace)
 
 
-def forgotten_connections(t):
+def test_forgotten_connections(t):
+    """Members redial connections that stay open and carry nothing."""
     with Proxied(t) as e:
         e.wait_whole()
         wait_until(lambda: all(len(e.proxy(server).sockets) >= 4 for server in e), "all connections")
@@ -113,7 +124,11 @@ def forgotten_connections(t):
         t.ok(any("has stopped answering" in server.stderr() for server in e), "the log says why")
 
 
-def first_start_one_way(t, hook):
+@pytest.mark.parametrize("hook", [
+    pytest.param("input", id="two servers bootstrap without one that cannot be called"),
+    pytest.param("output", id="two servers bootstrap without one that cannot call"),
+])
+def test_first_start_one_way(t, hook):
     """Server 3 comes late, so an ensemble that the other two had founded would give it no vote."""
     with ensemble.Ensemble(t.server_class, start=False) as e:
         nft = [*e.wires.prefix(1), NFT]
@@ -129,7 +144,8 @@ def first_start_one_way(t, hook):
         e.wait_whole()
 
 
-def slow_proxy(t):
+def test_slow_proxy(t):
+    """A large write passes a slow proxy."""
     with Proxied(t) as e:
         leader = e.wait_whole()
         follower = e.others(leader)[0]
@@ -139,27 +155,3 @@ def slow_proxy(t):
         with Roamer([leader.address]) as client:
             client.must(("create", "/large", bytes(400000)))
         t.eventually(lambda: follower.metric("zk_znode_count") == nodes + 1, "the write to arrive", pause=0.5)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("ZooKeeper promises less")
-    if NFT is None:
-        pandotest.skip("there is no nft command (package nftables)")
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("a firewall that rejects a member's peer traffic hastens no expiry", rejecting_firewall)
-    runner.run("a killed proxy hastens no expiry", killed_proxy)
-    runner.run("a replacement does not assume that its predecessor is dead", replaced_member)
-    runner.run("members redial connections that stay open and carry nothing", forgotten_connections)
-    runner.run("two servers bootstrap without one that cannot be called", lambda t: first_start_one_way(t, "input"))
-    runner.run("two servers bootstrap without one that cannot call", lambda t: first_start_one_way(t, "output"))
-    runner.run("a large write passes a slow proxy", slow_proxy)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,18 @@
-#!/usr/bin/env python3
 """A member whose own name does not resolve yet waits for it. The test has a network and a hosts file of its own."""
 
 import pathlib
 import socket
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-import wires  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import pandotest
+import wires
+import zkwire
+from pandotest import wait_until
+
+pytestmark = pytest.mark.no_asan
 
 LOCAL = "127.0.0.1 localhost\n"
 
@@ -36,7 +35,26 @@ class Member(pandotest.Pandod):
         wait_until(lambda: text in self.stderr(), f"{text!r} in the log")
 
 
-def appears_later(t, etc, purpose, hosts):
+@pytest.fixture(scope="module")
+def etc():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
+        etc = pathlib.Path(directory)
+        try:
+            wires.enter()
+            for name, text in (("hosts", LOCAL), ("nsswitch.conf", "hosts: files\n"),
+                               ("resolv.conf", "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n")):
+                (etc / name).write_text(text)
+                subprocess.run(["mount", "--bind", etc / name, f"/etc/{name}"], check=True)
+        except (wires.NotPermitted, subprocess.CalledProcessError) as why:
+            pandotest.lacks_privilege(str(why))
+        yield etc
+
+
+@pytest.mark.parametrize("purpose, hosts", [
+    pytest.param("other servers", ("me.test", "127.0.0.1"), id="the name for other servers appears later"),
+    pytest.param("clients", ("127.0.0.1", "me.test"), id="the name for clients appears later"),
+])
+def test_appears_later(t, etc, purpose, hosts):
     (etc / "hosts").write_text(LOCAL)
     with Member(*hosts) as member:
         member.logs(f"cannot listen for {purpose} yet: this server's own name me.test does not resolve")
@@ -50,7 +68,20 @@ def appears_later(t, etc, purpose, hosts):
             t.eq(client.err("create", "/a"), zkwire.OK, "a write")
 
 
-def stale_record(t, etc):
+@pytest.mark.parametrize("hosts", [
+    pytest.param(("me.test", "127.0.0.1"), id="SIGTERM while it waits for the name for other servers"),
+    pytest.param(("127.0.0.1", "me.test"), id="SIGTERM while it waits for the name for clients"),
+])
+def test_stops(t, etc, hosts):
+    (etc / "hosts").write_text(LOCAL)
+    with Member(*hosts) as member:
+        member.logs("does not resolve")
+        t.eq(member.terminate(), 0, "exit status")
+        t.ok(not pathlib.Path(member.data, "log").exists(), "nothing was written")
+
+
+def test_stale_record(t, etc):
+    """The name points to another host at first."""
     (etc / "hosts").write_text(LOCAL + "192.0.2.1 me.test\n")
     with Member("me.test", "127.0.0.1") as member:
         member.logs("own name me.test resolves to no address of this host")
@@ -59,15 +90,8 @@ def stale_record(t, etc):
         t.eq(member.terminate(), 0, "exit status")
 
 
-def stops(t, etc, hosts):
-    (etc / "hosts").write_text(LOCAL)
-    with Member(*hosts) as member:
-        member.logs("does not resolve")
-        t.eq(member.terminate(), 0, "exit status")
-        t.ok(not pathlib.Path(member.data, "log").exists(), "nothing was written")
-
-
-def stops_while_the_resolver_hangs(t, etc):
+def test_stops_while_the_resolver_hangs(t, etc):
+    """SIGTERM while the resolver hangs."""
     (etc / "hosts").write_text(LOCAL)
     (etc / "nsswitch.conf").write_text("hosts: files dns\n")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
@@ -75,28 +99,3 @@ def stops_while_the_resolver_hangs(t, etc):
         with Member("me.test", "me.test") as member:
             member.logs("no reply from the resolver")
             t.eq(member.terminate(), 0, "exit status")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
-        etc = pathlib.Path(directory)
-        try:
-            wires.enter()
-            for name, text in (("hosts", LOCAL), ("nsswitch.conf", "hosts: files\n"),
-                               ("resolv.conf", "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n")):
-                (etc / name).write_text(text)
-                subprocess.run(["mount", "--bind", etc / name, f"/etc/{name}"], check=True)
-        except (wires.NotPermitted, subprocess.CalledProcessError) as why:
-            pandotest.lacks_privilege(str(why))
-        runner = pandotest.Runner(options, server_class)
-        for purpose, hosts in (("other servers", ("me.test", "127.0.0.1")), ("clients", ("127.0.0.1", "me.test"))):
-            runner.run(f"the name for {purpose} appears later", appears_later, etc, purpose, hosts)
-            runner.run(f"SIGTERM while it waits for the name for {purpose}", stops, etc, hosts)
-        runner.run("the name points to another host at first", stale_record, etc)
-        runner.run("SIGTERM while the resolver hangs", stops_while_the_resolver_hangs, etc)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

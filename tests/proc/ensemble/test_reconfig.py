@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """reconfig: its syntax, what it refuses, the order of its checks, and the content of /zookeeper/config."""
 
-import os
 import re
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import free_port  # noqa: E402
-from zkwire import BADARGUMENTS, BADVERSION, NOAUTH, Closed  # noqa: E402
+import pandotest
+from command import expect, pando
+from ensemble import Ensemble
+from pandotest import free_port
+from zkwire import BADARGUMENTS, BADVERSION, NOAUTH, Closed
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan]
 
 NEWCONFIGNOQUORUM = -13
 SETTINGS = {"reconfigEnabled": "true",
@@ -39,7 +36,20 @@ def observer(number):
     return "server.%s=127.0.0.1:%d:%d:observer;%d" % (number, free_port(), free_port(), free_port())
 
 
-def syntax(t, e):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("pando's own limits are tested here too")
+
+
+@pytest.fixture(scope="module")
+def e(t):
+    with Ensemble(t.server_class, settings=SETTINGS) as e:
+        yield e
+
+
+def test_syntax(t, e):
+    """Members are given in properties syntax."""
     with superuser(e[1]) as c:
         before = config(c)
         lines = before.splitlines()
@@ -64,42 +74,8 @@ def add(e, line):
     return pando(e, "--auth", "digest:super:test", "members", "--add", line)
 
 
-def client_addresses(t, e):
-    with superuser(e[1]) as c:
-        def shown(*request):
-            c.must("reconfig", *request)
-            return config(c).count(";")
-
-        lines = config(c).splitlines()[:3]
-        t.eq(shown(observer(4).split(";")[0]), 3, "an observer needs none")
-        t.eq([shown(line.split(";")[0]) for line in lines], [0, 0, 0], "they are taken away one by one")
-        t.eq(shown(observer(4)), 0, "an observer alone has one")
-        line = observer(4).replace(";", ";127.0.0.1:")
-        t.ok(line in c.must("reconfig", line)[0].decode(), "the reply has it")
-        t.ok(line in c.must("reconfig", None, None, config(c))[0].decode(), "a list that is written back keeps it")
-        t.eq([shown(line) for line in lines], [0, 0, 4], "they are given one by one")
-        c.must("reconfig", None, "4")
-    for line in lines[0].split(";")[0], lines[1]:
-        expect(t, add(e, line), 0, "Curator keeps the servers")
-    t.ok("Curator" not in expect(t, add(e, lines[0]), 0), "no warning once all have one")
-
-
-def client_addresses_in_files(t):
-    def shown(server):
-        with server.client() as c:
-            return config(c).count(";")
-
-    with Ensemble(t.server_class, settings=SETTINGS, start=False) as e:
-        e[3].own.update(clientPort=e[3].port, clientPortAddress=e[3].host)
-        for server in e:
-            server.own["server.3"] = e[3].line().split(";")[0]
-        e.mend()
-        pandotest.wait_until(lambda: not any(map(shown, e)), "the addresses to go")
-        with e[1].client() as c:
-            t.eq(len({config(c) for _ in range(100)}), 1, "versions of the list from then on")
-
-
-def refusals(t, e):
+def test_refusals(t, e):
+    """What a configuration file may not say is refused."""
     with superuser(e[2]) as c:
         before = config(c)
         taken = "127.0.0.1:%d:1:observer" % e[1].ports[1]
@@ -120,7 +96,8 @@ def refusals(t, e):
         t.eq(config(c), before, "nothing has changed")
 
 
-def order_of_checks(t, e):
+def test_order_of_checks(t, e):
+    """Checks come in ZooKeeper's order."""
     leader = e.wait_whole()
     follower, stopped = e.others(leader)
     stopped.terminate()
@@ -137,7 +114,45 @@ def order_of_checks(t, e):
             t.eq(config(c), before, "nothing has changed")
 
 
-def first_session(t):
+def test_client_addresses(t, e):
+    """Client addresses are shown only if every participant has one."""
+    with superuser(e[1]) as c:
+        def shown(*request):
+            c.must("reconfig", *request)
+            return config(c).count(";")
+
+        lines = config(c).splitlines()[:3]
+        t.eq(shown(observer(4).split(";")[0]), 3, "an observer needs none")
+        t.eq([shown(line.split(";")[0]) for line in lines], [0, 0, 0], "they are taken away one by one")
+        t.eq(shown(observer(4)), 0, "an observer alone has one")
+        line = observer(4).replace(";", ";127.0.0.1:")
+        t.ok(line in c.must("reconfig", line)[0].decode(), "the reply has it")
+        t.ok(line in c.must("reconfig", None, None, config(c))[0].decode(), "a list that is written back keeps it")
+        t.eq([shown(line) for line in lines], [0, 0, 4], "they are given one by one")
+        c.must("reconfig", None, "4")
+    for line in lines[0].split(";")[0], lines[1]:
+        expect(t, add(e, line), 0, "Curator keeps the servers")
+    t.ok("Curator" not in expect(t, add(e, lines[0]), 0), "no warning once all have one")
+
+
+def test_client_addresses_in_files(t):
+    """The client addresses of a part of the members are hidden."""
+    def shown(server):
+        with server.client() as c:
+            return config(c).count(";")
+
+    with Ensemble(t.server_class, settings=SETTINGS, start=False) as e:
+        e[3].own.update(clientPort=e[3].port, clientPortAddress=e[3].host)
+        for server in e:
+            server.own["server.3"] = e[3].line().split(";")[0]
+        e.mend()
+        pandotest.wait_until(lambda: not any(map(shown, e)), "the addresses to go")
+        with e[1].client() as c:
+            t.eq(len({config(c) for _ in range(100)}), 1, "versions of the list from then on")
+
+
+def test_first_session(t):
+    """No session of a new ensemble sees an empty member list."""
     with Ensemble(t.server_class, start=False) as e:
         for server in e:
             server.start()
@@ -150,22 +165,3 @@ def first_session(t):
                 return None
         text, = pandotest.wait_until(first_read, "a session", pause=0)
         t.eq(sorted(members(text)), ["1", "2", "3"], "what the first session reads")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("pando's own limits are tested here too")
-    runner = pandotest.Runner(options, server_class)
-    with Ensemble(server_class, settings=SETTINGS) as e:
-        runner.run("members are given in properties syntax", syntax, e)
-        runner.run("what a configuration file may not say is refused", refusals, e)
-        runner.run("checks come in ZooKeeper's order", order_of_checks, e)
-        runner.run("client addresses are shown only if every participant has one", client_addresses, e)
-    runner.run("the client addresses of a part of the members are hidden", client_addresses_in_files)
-    runner.run("no session of a new ensemble sees an empty member list", first_session)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

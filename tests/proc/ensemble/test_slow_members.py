@@ -1,19 +1,21 @@
-#!/usr/bin/env python3
 """Members behind slow links catch up, a slow leader hands over, and a stranded joiner finds its ensemble."""
 
 import os
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from roaming import Lost, Roamer  # noqa: E402
-from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log, preloaded  # noqa: E402
+import built
+from ensemble import Ensemble
+from pandotest import wait_until
+from roaming import Lost, Roamer
+from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log, preloaded
+from variants import Variant
+
+pytestmark = pytest.mark.no_asan
+OPTIONS = {"group": None}
+# They mostly wait, so they run side by side.
+VARIANTS = [Variant(group, group=group) for group in ("snapshots", "disk", "distance", "bandwidth", "joiner")]
 
 MBIT = 125000  # in bytes a second
 INSTALLED, HANDS_OVER = "installed a snapshot", "transferring leadership"
@@ -22,7 +24,7 @@ STEADY = {**SMALL_LOG, "electionTimeoutMs": 2000}
 
 
 def slow_ensemble(t, settings=None):
-    return SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0, settings)
+    return SlowEnsemble(t.server_class, built.DETOUR, 0, settings)
 
 
 def catch_up(leader, member):
@@ -38,8 +40,11 @@ def snapshot_size(proxy):
     return max(chunk.offset + chunk.length for chunk in proxy.chunks)
 
 
-def narrow_link_under_load(t):
-    """The transfer is held back until the leader has written far more log than it would keep."""
+@pytest.mark.when(group="snapshots")
+def test_narrow_link_under_load(t):
+    """One snapshot is enough on a narrow link under load, and nothing is sent twice.
+
+    The transfer is held back until the leader has written far more log than it would keep."""
     with slow_ensemble(t, STEADY) as e:
         member, proxy = e[3], e.proxy(e[3])
         leader = outgrow_log(e, member, 2)
@@ -57,7 +62,9 @@ def narrow_link_under_load(t):
         wait_until(lambda: leader.metric("zk_pando_log_recycled") > recycled, "the log to shrink again")
 
 
-def long_link_that_breaks(t):
+@pytest.mark.when(group="snapshots")
+def test_long_link_that_breaks(t):
+    """A snapshot fills a long link, and resumes after a broken connection."""
     with slow_ensemble(t, STEADY) as e:
         member, proxy = e[3], e.proxy(e[3])
         leader = outgrow_log(e, member, 12)
@@ -88,10 +95,12 @@ def write_until_handed_over(t, e, leader, reason, value=b"small", at_once=1):
     t.ok(not any(HANDS_OVER in server.stderr() for server in e.others(leader)), "the others hand nothing over")
 
 
-def slow_disk(t):
+@pytest.mark.when(group="disk")
+def test_slow_disk(t):
+    """A leader with a slow disk hands over."""
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         control = os.path.join(folder, "control")
-        before = preloaded(os.path.abspath(t.options.module), PANDO_FAULTS=control)
+        before = preloaded(built.FAULTY_DISK, PANDO_FAULTS=control)
         with Ensemble(t.server_class, settings={"electionTimeoutMs": 2000}, before=before) as e:
             leader = e.wait_whole()
             with open(control, "w", encoding="ascii") as out:
@@ -99,7 +108,12 @@ def slow_disk(t):
             write_until_handed_over(t, e, leader, "this server's disk is slow")
 
 
-def slow_network(t, shape, value, at_once):
+@pytest.mark.parametrize("shape, value, at_once", [
+    pytest.param((0.2, 0), b"small", 1, id="a distant leader hands over", marks=pytest.mark.when(group="distance")),
+    pytest.param((0, MBIT), bytes(10000), 10, id="a leader with narrow links hands over under load",
+                 marks=pytest.mark.when(group="bandwidth")),
+])
+def test_slow_network(t, shape, value, at_once):
     with slow_ensemble(t, {"electionTimeoutMs": 2000}) as e:
         for server in e:
             server.start()
@@ -108,8 +122,11 @@ def slow_network(t, shape, value, at_once):
         write_until_handed_over(t, e, leader, "this server's network is slow", value, at_once)
 
 
-def stranded_joiner(t):
-    """Server 2 joins server 1's ensemble. That is lost before it has made contact, and server 1 founds another."""
+@pytest.mark.when(group="joiner")
+def test_stranded_joiner(t):
+    """A stranded joiner moves to the ensemble that adds it.
+
+    Server 2 joins server 1's ensemble. That is lost before it has made contact, and server 1 founds another."""
     settings = {"reconfigEnabled": "true", "standaloneEnabled": "false", "skipACL": "yes"}
     with Ensemble(t.server_class, count=2, settings=settings, start=False) as e:
         founder, joiner = e[1], e[2]
@@ -132,20 +149,3 @@ def stranded_joiner(t):
         t.ok("restarting to join that one" in joiner.stderr(), "the log")
         with joiner.client() as client:
             t.eq(client.err("get", "/second"), 0, "it has the second ensemble's tree")
-
-
-def main():
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--module", required=True, help="faulty_disk.c, built"))
-    runner = pandotest.Runner(options, server_class)
-    runner.run("one snapshot is enough on a narrow link under load, and nothing is sent twice", narrow_link_under_load)
-    runner.run("a snapshot fills a long link, and resumes after a broken connection", long_link_that_breaks)
-    runner.run("a leader with a slow disk hands over", slow_disk)
-    runner.run("a distant leader hands over", slow_network, (0.2, 0), b"small", 1)
-    runner.run("a leader with narrow links hands over under load", slow_network, (0, MBIT), bytes(10000), 10)
-    runner.run("a stranded joiner moves to the ensemble that adds it", stranded_joiner)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

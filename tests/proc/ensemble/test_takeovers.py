@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """One holder, and always a successor: three real members, of which one is sick, and lock holders on every port.
 
 A case fails if a lock is released while its holder relies on it, if a dead holder's lock outlasts the bound of
 guarantees.md, or if a live holder that can reach a healthy member has to stop. A seed draws the faults, where the
-holders have been, and when they die. --known runs scripted cases instead, which have tighter bounds.
+holders have been, and when they die. The variant known runs scripted cases instead, which have tighter bounds.
 """
 
 import contextlib
@@ -12,25 +11,31 @@ import os
 import pathlib
 import random
 import shutil
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib/python")]
+import pytest
 
-import disks  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-import sweep  # noqa: E402
-import web  # noqa: E402
-import wires  # noqa: E402
-import zkwire  # noqa: E402
-from holders import PORTS, ConsulHolder, EtcdHolder, HttpHolder, ZooKeeperHolder  # noqa: E402
-from pandotest import Runner, wait_until  # noqa: E402
-from roaming import Roamer  # noqa: E402
-from slow_links import SMALL_LOG  # noqa: E402
+import disks
+import ensemble
+import pandotest
+import roles
+import sweep
+import web
+import wires
+import zkwire
+from holders import PORTS, ConsulHolder, EtcdHolder, HttpHolder, ZooKeeperHolder
+from pandotest import wait_until
+from roaming import Roamer
+from slow_links import SMALL_LOG
+from variants import Variant
+
+OPTIONS = {"known": False, "seed": 1, "count": 1}
+pytestmark = [pytest.mark.needs("etcd"), pytest.mark.usefixtures("own_network")]
+VARIANTS = [
+    Variant("known", pytest.mark.slow, pytest.mark.no_asan, parts=2, known=True),
+    Variant("seeds", pytest.mark.long, parts=3, count=24),
+]
 
 WORST = 2.8  # timeouts, from 12 s up
 SLACK = 2.0  # seconds for the commit of an expiry, and for noticing it
@@ -385,24 +390,11 @@ KNOWN = [
 ]
 
 
-def add_options(parser):
-    disks.add_option(parser)
-    parser.add_argument("--known", action="store_true")
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--count", type=int, default=1)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, add_options)
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    runner = Runner(options, server_class)
+def cases(options):
     seeds = [("seed %d" % seed, drawn, seed) for seed in range(options.seed, options.seed + options.count)]
-    for case in sweep.part(KNOWN if options.known else seeds):
-        runner.run(*case)
-    runner.finish()
+    return sweep.cases(options, KNOWN if options.known else seeds)
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize_by("case, arguments", cases)
+def test_takeover(t, case, arguments):
+    case(t, *arguments)

@@ -1,30 +1,35 @@
-#!/usr/bin/env python3
 """Election and session timeouts, on fast links and on slow ones."""
 
 import contextlib
-import os
 import socket
 import subprocess
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from slow_links import SlowEnsemble  # noqa: E402
-from zkwire import EPHEMERAL  # noqa: E402
+import built
+import command
+import pandotest
+from ensemble import Ensemble
+from pandotest import wait_until
+from proxy import Proxy
+from slow_links import SlowEnsemble
+from zkwire import EPHEMERAL
+
+pytestmark = pytest.mark.no_asan
 
 TIMEOUT = "zk_pando_election_timeout_ms"
 
 
-def slow_links(t):
-    with SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0.35) as e:
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("these timeouts are pando's own")
+
+
+def test_slow_links(t):
+    """An ensemble with round trips of 700 ms serves with the default settings."""
+    with SlowEnsemble(t.server_class, built.DETOUR, 0.35) as e:
         for server in e:
             server.start()
         leader = e.wait_whole()
@@ -46,7 +51,8 @@ def slow_links(t):
             t.eq(c.session.timeout, 4000, "sessions get what they ask for again")
 
 
-def keys(t):
+def test_keys(t):
+    """Heartbeat and election timeout are keys."""
     with Ensemble(t.server_class, count=2, settings={"electionTimeoutMs": 900, "heartbeatIntervalMs": 300}) as e:
         t.ok(e[1].metric(TIMEOUT) >= 900, "electionTimeoutMs")
         with e[1].client(timeout=400) as c:
@@ -57,8 +63,10 @@ def keys(t):
         t.ok(done.returncode != 0 and "at least 3 times heartbeatIntervalMs=300" in done.stderr, done.stderr)
 
 
-def session_after_election(t):
-    """A leader that is paused is never known to be gone. Its own client's session, though opened first and with a
+def test_session_after_election(t):
+    """A failed leader does not prolong sessions opened after the election.
+
+    A leader that is paused is never known to be gone. Its own client's session, though opened first and with a
     shorter timeout, must outlast that of a client which it cannot have."""
     with Ensemble(t.server_class) as e:
         old = e.wait_whole()
@@ -90,23 +98,8 @@ class Stalling(Proxy):
             server.shutdown(socket.SHUT_RDWR)
 
 
-def unanswered_write(t):
+def test_unanswered_write(t):
+    """The command gives up on a write that is never answered."""
     with t.server({"minSessionTimeout": 100}) as server, Stalling(server.address) as proxy:
         status, text = command.pando("-s", proxy.hosts, "--session", "9s", "--timeout", "3s", "set", "/stalled", "x")
         t.ok(status in (8, 9), "status %d: %s" % (status, text))  # 9 if the session has expired meanwhile
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("these timeouts are pando's own")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("an ensemble with round trips of 700 ms serves with the default settings", slow_links)
-    runner.run("heartbeat and election timeout are keys", keys)
-    runner.run("a failed leader does not prolong sessions opened after the election", session_after_election)
-    runner.run("the command gives up on a write that is never answered", unanswered_write)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,22 +1,20 @@
-#!/usr/bin/env python3
 """What SIGTERM does to the calls in flight on the HTTP, etcd and Consul ports."""
 
 import concurrent.futures
 import contextlib
-import pathlib
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import disks  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import consul_cluster
+import disks
+import etcd_cluster
+import pandotest
+import web
+from grpc_wire import Connection, decode, framed
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.threads, pytest.mark.gate(stage="thread"), pytest.mark.needs("etcd")]
 
 PUT, RANGE, WATCH = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"
 LOCK = "/v3lockpb.Lock/Lock"
@@ -44,7 +42,7 @@ def stop(server, conn):
     return server.wait()
 
 
-def puts_at_a_follower(t):
+def test_puts_at_a_follower(t):
     with tempfile.TemporaryDirectory() as folder, etcd_cluster.PandoCluster(start=False) as cluster:
         faults = disks.Faults(t, folder)
         cluster.before = faults.prefix()
@@ -61,7 +59,7 @@ def puts_at_a_follower(t):
         t.eq(follower.wait(), 0, "the exit status")
 
 
-def watches(t):
+def test_watches(t):
     with serving() as server, Connection(server.gateway) as conn:
         idle, plain, busy = streams = [conn.open(WATCH, framed([(1, [(1, key), (4, progress)])]), end=False)
                                        for key, progress in ((b"/idle", 1), (b"/idle", 0), (b"/busy", 1))]
@@ -74,7 +72,7 @@ def watches(t):
         t.eq((len(plain.messages), len(busy.messages)), (0, 1), "unless it has not asked, or knows it from an event")
 
 
-def waiters_for_locks(t):
+def test_waiters_for_locks(t):
     with serving() as server, Connection(server.gateway) as conn, concurrent.futures.ThreadPoolExecutor() as pool:
         conn.call(LOCK, [(1, b"/lock")])
         waiter = conn.open(LOCK, framed([(1, b"/lock")]))
@@ -93,7 +91,7 @@ def waiters_for_locks(t):
         t.eq(contenders(), [1, 1], "only the holders are left")
 
 
-def blocking_queries(t):
+def test_blocking_queries(t):
     with serving() as server, concurrent.futures.ThreadPoolExecutor() as pool:
         server.consul.put("k", "v")
         index = consul_cluster.index_of(server.consul.read("k"))
@@ -106,19 +104,8 @@ def blocking_queries(t):
         t.eq(consul_cluster.index_of(queries[0].result()), index, "the index")
 
 
-def a_client_that_never_finishes(t):
+def test_a_client_that_never_finishes(t):
     with serving() as server, Connection(server.gateway) as conn:
         conn.open(PUT, b"\0\0\0", end=False)
         conn.call(PUT, [(1, b"/k")])
         t.eq(server.terminate(), 0, "the exit status")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    for test in puts_at_a_follower, watches, waiters_for_locks, blocking_queries, a_client_that_never_finishes:
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

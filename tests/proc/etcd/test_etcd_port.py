@@ -1,28 +1,26 @@
-#!/usr/bin/env python3
 """The port for etcd's API: gRPC's framing, limits, the gateway, locks, TLS, logins and addresses."""
 
 import base64
 import contextlib
 import gzip
 import json
-import os
 import random
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from grpc_wire import Connection, Http2Port, decode, encode, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import command
+import logins
+import pandotest
+import pki
+import web
+from ensemble import Ensemble
+from grpc_wire import Connection, Http2Port, decode, encode, framed
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.tsan, pytest.mark.threads, pytest.mark.needs("etcd")]
 
 RANGE, PUT, DELETE, TXN = ("/etcdserverpb.KV/" + name for name in ("Range", "Put", "DeleteRange", "Txn"))
 WATCH, LOCK, STATUS = "/etcdserverpb.Watch/Watch", "/v3lockpb.Lock/Lock", "/etcdserverpb.Maintenance/Status"
@@ -85,7 +83,7 @@ def nested(depth, innermost):
     return innermost
 
 
-def gateway(t):
+def test_gateway(t):
     with serving(t, {"httpAllowedOrigins": "https://friend.test"}) as server:
         port = server.etcd
         t.eq(port.get("/version").json, {"etcdserver": "3.7.4", "etcdcluster": "3.7.0"}, "the version")
@@ -137,7 +135,7 @@ def gateway(t):
                    "the end of closed streams")
 
 
-def framing(t):
+def test_framing(t):
     with serving(t) as server, Connection(server.etcd) as c:
         key, zipped = [(1, b"k")], {"grpc-encoding": "gzip"}
         t.eq(c.finish(c.open(PUT, framed(gzip.compress(encode(key + [(2, b"v" * 99)])), 1), zipped)).status, OK, "gzip")
@@ -185,7 +183,7 @@ def flood(port, frame, count):
         return web.read_all(sock) is not None
 
 
-def floods(t):
+def test_floods(t):
     with serving(t, {"httpMaxBufferBytes": "4m", "httpMaxBodyBytes": "1m", "httpTimeoutMs": NEVER}) as server, \
             Connection(server.etcd) as bystander:
         t.eq(bystander.call(STATUS).status, OK, "before")
@@ -212,7 +210,7 @@ def floods(t):
         wait_until(lambda: metric(server, "pando_etcd_connections") == 1, "the end of the others")
 
 
-def timeouts(t):
+def test_timeouts(t):
     with serving(t, {"httpTimeoutMs": 500, "httpIdleTimeoutMs": 500}) as server:
         ask(server.etcd, "kv/put", key=b64("k"), value=b64("v" * 200000))
         with Connection(server.etcd) as c:
@@ -226,7 +224,7 @@ def timeouts(t):
             t.eq(c.goaway, 0, "an idle connection is closed in order")
 
 
-def flow_control(t):
+def test_flow_control(t):
     """The puts, the reads and the events each take more memory than the port may use."""
     value = random.Random(1).randbytes(1 << 20)
     with serving(t, {"httpMaxBufferBytes": "32m", "httpTimeoutMs": NEVER}) as server, Connection(server.etcd) as c:
@@ -246,7 +244,7 @@ def flow_control(t):
         t.eq(hits(server, "http_memory"), 0, "nobody was shed")
 
 
-def fragments_and_progress(t):
+def test_fragments_and_progress(t):
     with serving(t, {"etcdProgressIntervalMs": 100}) as server, Connection(server.etcd) as c:
         for i in range(4):
             c.call(PUT, [(1, b"k%d" % i), (2, bytes(700000))])
@@ -264,7 +262,7 @@ def fragments_and_progress(t):
         t.eq((notice[2], decode(notice[1][0])[3], notice.get(11)), ([9], revision, None), "a progress notice")
 
 
-def pipelined_watch_requests(t):
+def test_pipelined_watch_requests(t):
     """Each request is paired with its reply's id, `created` and `canceled`."""
     none = 2 ** 64 - 1
     script = []
@@ -291,7 +289,7 @@ def contenders(port, name):
     return [base64.b64decode(pair["key"]).decode() for pair in pairs]
 
 
-def locks(t):
+def test_locks(t):
     with serving(t) as server, Connection(server.etcd) as c:
         port = server.etcd
         for lease in range(10, 17):
@@ -333,7 +331,7 @@ def locks(t):
         queue(c, 16)  # it is there when the server stops
 
 
-def elections(t):
+def test_elections(t):
     with serving(t) as server, Connection(server.etcd) as c:
         port = server.etcd
         for lease in (1, 2):
@@ -361,7 +359,7 @@ def open_json(c, path, body, headers=None, **options):
     return c.open("/v3/" + path, json.dumps(body).encode(), fields, **options)
 
 
-def json_over_http2(t):
+def test_json_over_http2(t):
     def get(path, method="GET"):
         stream = c.finish(c.open(path, headers={":method": method, "content-type": "text/plain"}))
         return stream.headers.get(":status"), bytes(stream.partial)
@@ -392,7 +390,7 @@ def json_over_http2(t):
         wait_until(lambda: get("/none")[0] == "404", "cancelled streams give their places back")
 
 
-def bodies_over_both_versions(t):
+def test_bodies_over_both_versions(t):
     small, large, expects = json.dumps({"key": b64("k")}), "x" * 20000000, {"Expect": "100-continue"}
     with serving(t, {"httpTimeoutMs": NEVER}) as server:
         for port in server.etcd, Http2Port(server.etcd.number):
@@ -404,7 +402,7 @@ def bodies_over_both_versions(t):
         t.ok(c.until(lambda: stream.reset is not None), "a refused request that never ends is reset")
 
 
-def probes_of_a_member_that_does_not_serve(t):
+def test_probes_of_a_member_that_does_not_serve(t):
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
         who = ca.member("server")
@@ -419,7 +417,7 @@ def probes_of_a_member_that_does_not_serve(t):
                 t.eq(sock.selected_alpn_protocol(), "http/1.1", "it would close a connection with HTTP/2")
 
 
-def tls(t):
+def test_tls(t):
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
         kube, other = ca.client("kube"), ca.client("other")
@@ -453,7 +451,7 @@ def token_of(port, name, password):
     return ask(port, "auth/authenticate", name=name, password=password)["token"]
 
 
-def required_login(t):
+def test_required_login(t):
     with tempfile.NamedTemporaryFile("w") as key:
         print("5a" * 32, file=key, flush=True)
         log_in(t, key.name)
@@ -489,7 +487,7 @@ def log_in(t, audit_key):
         wait_until(lambda: "wrong_super_password" in server.stderr(), "its audit line")
 
 
-def the_token_key_stays_out_of_the_way(t):
+def test_the_token_key_stays_out_of_the_way(t):
     path, super_user = "/zookeeper/accounts", {logins.SUPER_DIGEST: logins.digest_id("super:right")}
     for settings in {}, {"skipACL": "yes", "enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}:
         with serving(t, settings | super_user) as server, server.client() as client:
@@ -512,7 +510,7 @@ def client_urls(port, headers=None):
     return {member["ID"]: member.get("clientURLs") for member in ask(port, "cluster/member/list", headers)["members"]}
 
 
-def members(t):
+def test_members(t):
     with Ensemble(t.server_class, start=False) as ensemble:
         for member in ensemble:
             member.etcd = web.Port()
@@ -561,7 +559,7 @@ def members(t):
             t.eq((c.call(PUT, key).status, c.closed), ((-1, ""), True), "no gRPC after a start, until it has a leader")
 
 
-def configuration(t):
+def test_configuration(t):
     with tempfile.TemporaryDirectory() as folder:
         for words, text in ((["--etcd", "2379"], "etcdAddress=2379 is not an address"),
                             (["-D", "etcdRoot=/"], "cannot hold keys"), (["-D", "etcdRoot=a"], "cannot hold keys"),
@@ -578,17 +576,3 @@ def configuration(t):
         server.http.request("PUT", "/v1/nodes/taken", body="")
         message = refusal(post(server.etcd, "kv/put", {"key": b64("k")}))[2]
         t.ok("etcdRoot is an ordinary znode" in message, message)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (gateway, framing, floods, timeouts, flow_control, fragments_and_progress, locks, elections, tls,
-                 required_login, members, configuration, json_over_http2, bodies_over_both_versions,
-                 probes_of_a_member_that_does_not_serve, the_token_key_stays_out_of_the_way,
-                 pipelined_watch_requests):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What operators use of etcd's port: probes, metrics, hashes, snapshots and the log. Also what only later releases of
 etcd do than those that the tests can compare with."""
 
@@ -9,18 +8,18 @@ import pathlib
 import random
 import socket
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import etcd_cluster  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import command
+import etcd_cluster
+import logins
+import pandotest
+import web
+from grpc_wire import Connection, decode, framed
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.threads, pytest.mark.needs("etcd")]
 
 RANGE, PUT, DELETE, COMPACT = ("/etcdserverpb.KV/" + name for name in ("Range", "Put", "DeleteRange", "Compact"))
 SNAPSHOT, HASH, STATUS = ("/etcdserverpb.Maintenance/" + name for name in ("Snapshot", "HashKV", "Status"))
@@ -46,7 +45,7 @@ def revision_of(call):
     return decode(call.messages[0][1][0])[3][0]
 
 
-def later_releases(t):
+def test_later_releases(t):
     with serving(t, {"etcdVersion": "3.6.5"}) as (server, c):
         t.eq(server.gateway.get("/version").json, {"etcdserver": "3.6.5", "etcdcluster": "3.6.0"}, "/version")
         t.eq(c.call(STATUS).messages[0][2], [b"3.6.5"], "the version in Status")
@@ -67,7 +66,7 @@ def later_releases(t):
         t.eq(decode(decode(c.next(future)[11][0])[2][0])[3], [last], "and no earlier event")
 
 
-def refusals(t):
+def test_refusals(t):
     with serving(t) as (server, c):
         c.call("/etcdserverpb.KV/Other\x1b[2J")
         line = server.output.wait_line(lambda line: "etcd port refused" in line, command.PATIENCE)
@@ -85,7 +84,7 @@ def refusals(t):
         t.eq(c.goaway, 0, "the GOAWAY of Go's client, which names a stream of its own, is no error")
 
 
-def undo_across_the_first_login(t):
+def test_undo_across_the_first_login(t):
     with serving(t, {logins.SUPER_DIGEST: logins.digest_id("super:s")}) as (server, _), server.client() as client:
         undo = "undo", "-y", "--since", hex(client.call("create", "/a", b"right").zxid), "/"
         token = post(server, "auth/authenticate", name="super", password="s").json["token"]
@@ -97,7 +96,7 @@ def undo_across_the_first_login(t):
         command.expect(t, command.pando(server, *undo, **login), 5, "a change in /zookeeper")
 
 
-def required_login(t):
+def test_required_login(t):
     with serving(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}) as (server, c):
         token = post(server, "auth/authenticate", name="ann", password="a").json["token"]
         for headers, admitted in (None, False), ({"Authorization": "stale.1"}, False), ({"Authorization": token}, True):
@@ -111,7 +110,7 @@ def required_login(t):
         t.eq(c.call(HEALTH + "Check").messages, [SERVING], "nor does the health service")
 
 
-def snapshots(t):
+def test_snapshots(t):
     value = random.Random(1).randbytes(1 << 20)
     with serving(t, {logins.SUPER_DIGEST: logins.digest_id("super:s")}) as (server, c):
         for number in range(8):
@@ -137,7 +136,7 @@ def snapshots(t):
             t.ok(decode(c.call(RANGE, [(1, b"k7")]).messages[0][2][0])[5] == [value], "the last key is restored")
 
 
-def local_scripts(t):
+def test_local_scripts(t):
     with serving(t, {"backupFromLoopback": "true"}) as (server, c):
         t.eq(c.call(SNAPSHOT).status[0], 0, "a snapshot from loopback")
         t.ok(post(server, "maintenance/snapshot").status >= 400, "but not through the gateway")
@@ -150,7 +149,7 @@ def local_scripts(t):
         t.eq(c.call(SNAPSHOT).status[0], 7, "no snapshot by default")
 
 
-def hashes_differ(t):
+def test_hashes_differ(t):
     """The servers differ in one byte, beyond what is hashed in the first step."""
     def hash_with(last):
         with serving(t) as (_, c):
@@ -160,7 +159,7 @@ def hashes_differ(t):
     t.ok(hash_with(b"1") != hash_with(b"2"), "the hashes")
 
 
-def ensemble(t):
+def test_ensemble(t):
     with etcd_cluster.PandoCluster() as cluster:
         def hashes(**fields):
             return {post(member, "maintenance/hashkv", **fields).json["hash"] for member in cluster}
@@ -189,15 +188,3 @@ def ensemble(t):
              "a failed write")
         t.eq([port.status(path) for path in ("/livez", "/readyz", "/readyz?exclude=linearizable_read")],
              [200, 503, 200], "the probes")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in (later_releases, refusals, required_login, undo_across_the_first_login, snapshots, local_scripts,
-                 hashes_differ, ensemble):
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

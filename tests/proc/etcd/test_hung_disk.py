@@ -1,20 +1,18 @@
-#!/usr/bin/env python3
 """While a disk hangs, only what needs it waits."""
 
 import contextlib
-import pathlib
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import disks  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from etcd_keys import Keys  # noqa: E402
-from grpc_wire import decode, framed  # noqa: E402
+import disks
+import etcd_cluster
+import pandotest
+import web
+from etcd_keys import Keys
+from grpc_wire import decode, framed
+
+pytestmark = pytest.mark.needs("etcd")
 
 API = "/etcdserverpb."
 WATCH_ID, EVENTS = 2, 11  # fields of a watch's replies
@@ -40,7 +38,7 @@ def restarted(t, **settings):
             faults.set("")
 
 
-def watches_pass_those_that_wait_for_the_archive(t):
+def test_watches_pass_those_that_wait_for_the_archive(t):
     def next_values():
         reply = conn.next(stream)
         return reply[WATCH_ID][0], [decode(decode(event)[2][0])[5][0] for event in reply.get(EVENTS, [])]
@@ -60,7 +58,7 @@ def watches_pass_those_that_wait_for_the_archive(t):
         t.eq(next_values(), (ALL_WATCHES, []), "and only then the progress")
 
 
-def reads_pass_one_that_waits_for_the_archive(t):
+def test_reads_pass_one_that_waits_for_the_archive(t):
     with restarted(t) as (keys, faults, revision):
         recent, _ = (keys.put(b"/new", value) for value in (b"1", b"2"))
         faults.set("read /revisions/ hang")
@@ -74,7 +72,7 @@ def reads_pass_one_that_waits_for_the_archive(t):
         t.eq([keys.connection.finish(stream).status[0] for stream in past], [0, 0], "until the disk is back")
 
 
-def calls_pass_those_that_wait_for_the_log(t):
+def test_calls_pass_those_that_wait_for_the_log(t):
     def next_renewal():
         reply = conn.next(renewals)
         return reply[2][0], reply.get(3, [0])[0]
@@ -102,7 +100,7 @@ def calls_pass_those_that_wait_for_the_log(t):
         t.eq([conn.finish(stream).status[0] for stream in waiting], [0, 0], "and the other calls about it")
 
 
-def a_waiting_write_fails_no_probe(t):
+def test_a_waiting_write_fails_no_probe(t):
     port = web.Port()
     with restarted(t, httpAddress=port.address) as (keys, faults, _):
         faults.set("sync /data hang")
@@ -110,15 +108,3 @@ def a_waiting_write_fails_no_probe(t):
         for _ in range(12):  # seconds, well beyond the timeout of readiness
             t.eq((keys.range(b"/old")[1], port.status("/readyz")), (1, 200), "a read, and the probe")
             time.sleep(1)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    for test in (watches_pass_those_that_wait_for_the_archive, reads_pass_one_that_waits_for_the_archive,
-                 calls_pass_those_that_wait_for_the_log, a_waiting_write_fails_no_probe):
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,23 +1,21 @@
-#!/usr/bin/env python3
 """etcd's keys beside the other features: required logins, roles, the audit log, and a member that needs a snapshot."""
 
 import base64
 import json
-import os
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-import web  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from slow_links import SMALL_LOG  # noqa: E402
+import logins
+import pandotest
+import roles
+import web
+from ensemble import Ensemble
+from grpc_wire import Connection, decode, framed
+from pandotest import wait_until
+from slow_links import SMALL_LOG
+
+pytestmark = [pytest.mark.quick, pytest.mark.needs("etcd")]
 
 RANGE, PUT = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put"
 WATCH, LEASE = "/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/Lease"
@@ -116,7 +114,7 @@ def fall_behind(c, leader, member):
     wait_until(lambda: "installed a snapshot" in member.stderr(), "the snapshot")
 
 
-def snapshot(t):
+def test_snapshot(t):
     with Ensemble(t.server_class, settings=SMALL_LOG, start=False) as ensemble:
         for member in ensemble:
             member.etcd = web.Port()
@@ -148,7 +146,7 @@ def snapshot(t):
             t.eq([(lease.get(4), lease.get(5)) for lease in leases], [(None, None), ([3600], [b"/busy/new"])], "leases")
 
 
-def a_lease_with_two_prefixes(t):
+def test_a_lease_with_two_prefixes(t):
     etcd = web.Port()
     with t.server({"etcdAddress": etcd.address, **roles.SETTINGS}) as server:
         wait_until(lambda: etcd.status("/health") == 200, "the start")
@@ -167,16 +165,10 @@ def a_lease_with_two_prefixes(t):
             t.eq(c.call(PUT, [(1, b"/a/more"), (3, 7)], token(ANN)).status[0], DENIED, "another's key between them")
 
 
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("a closed keyspace", audited, closed_keyspace,
-               {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest",
-                "etcdOwner": "digest:" + logins.digest_id("ann:secret")})
-    runner.run("a lost role", audited, lost_role, {})
-    runner.run("a lease with two prefixes", a_lease_with_two_prefixes)
-    runner.run("a snapshot", snapshot)
-    runner.finish()
+def test_a_closed_keyspace(t):
+    audited(t, closed_keyspace, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest",
+                                 "etcdOwner": "digest:" + logins.digest_id("ann:secret")})
 
 
-if __name__ == "__main__":
-    main()
+def test_a_lost_role(t):
+    audited(t, lost_role, {})

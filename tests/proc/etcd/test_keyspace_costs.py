@@ -1,23 +1,22 @@
-#!/usr/bin/env python3
 """Costly requests on the ports for etcd's and Consul's APIs: each is served or refused, and the others go on."""
 
 import contextlib
 import json
 import os
 import pathlib
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkwire import NONODE  # noqa: E402
+import consul_cluster
+import pandotest
+import web
+from ensemble import Ensemble
+from grpc_wire import Connection, decode, framed
+from pandotest import wait_until
+from zkwire import NONODE
+
+pytestmark = pytest.mark.needs("etcd")
 
 RANGE, PUT, DELETE, TXN = ("/etcdserverpb.KV/" + name for name in ("Range", "Put", "DeleteRange", "Txn"))
 OK, EXHAUSTED = 0, 8
@@ -78,7 +77,7 @@ def give_up(c, path, fields, count):
     c.flush()
 
 
-def abandoned_calls(t):
+def test_abandoned_calls(t):
     def steps():
         return pandotest.metric(server, "zk_pando_key_steps")
     with serving(t) as server, Connection(server.etcd) as c:
@@ -94,7 +93,7 @@ def abandoned_calls(t):
         t.ok(steps() - before < 100 * 10000, "has not waited for those before it: %d steps" % (steps() - before))
 
 
-def closed_connection(t):
+def test_closed_connection(t):
     """Without a majority a write stays in flight, until the leader notices and lets its callers go."""
     def counts():
         return leader.metric("zk_outstanding_requests") == 1 or leader.http.status("/readyz") != 200
@@ -117,7 +116,7 @@ def closed_connection(t):
         t.eq(leader.terminate(), 0, "and does not keep the member from stopping")
 
 
-def large_answers(t):
+def test_large_answers(t):
     with serving(t, {"ioThreads": 1}, limit_bytes=128 << 20) as server, Connection(server.etcd) as c:
         must(c, PUT, [(1, b"/big"), (2, MEGABYTE)])
         code, text = c.call(TXN, [put_op(b"/k")] + [get_op(b"/big")] * 33).status
@@ -135,7 +134,7 @@ def large_answers(t):
         t.eq((reply.status, server.consul.read("k").status), (413, 404), "33 MB from Consul's port")
 
 
-def deep_keys(t):
+def test_deep_keys(t):
     def deletions():
         text = "".join(path.read_text() for path in sorted(pathlib.Path(server.data, "audit").glob("*.log")))
         return [(line["znode"], line.get("last_znode"), line.get("keys"))
@@ -154,7 +153,7 @@ def deep_keys(t):
             t.eq(deletions()[:3], [("/etcd/k/00000/a/b=", "/etcd/k/06999/a/b=", 7000), last], "one line for all")
 
 
-def release_on_a_full_disk(t):
+def test_release_on_a_full_disk(t):
     with serving(t) as server:
         consul, session = server.consul, server.consul.session()
         for key in "abc":
@@ -170,14 +169,3 @@ def release_on_a_full_disk(t):
         unlock = {"Verb": "unlock", "Key": "c", "Session": session, "Value": consul_cluster.b64(b"x")}
         t.eq(consul.txn(unlock, {"Verb": "set", "Key": "d"}).status, 507, "it takes no other put along")
         t.eq(consul.txn(unlock, {"Verb": "delete", "Key": "c"}).status, 200, "but a delete")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (abandoned_calls, closed_connection, large_answers, deep_keys, release_on_a_full_disk):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

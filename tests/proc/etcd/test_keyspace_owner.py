@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Who gets a new keyspace, and what strangers and readers cannot do to one."""
 
 import base64
@@ -6,18 +5,18 @@ import concurrent.futures
 import json
 import pathlib
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect, pando  # noqa: E402
-from consul_cluster import b64  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import logins
+import pandotest
+import zkwire
+from command import expect, pando
+from consul_cluster import b64
+
+pytestmark = pytest.mark.needs("etcd")
 
 OWNER, TYPO, READER, SUPER = "root:right", "root:typo", "reader:r", "super:s"
 REQUIRED = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}
@@ -60,7 +59,7 @@ WAYS = {
 }
 
 
-def the_setting_decides(t):
+def test_the_setting_decides(t):
     for name, (root, create) in WAYS.items():
         with Server(OWNED) as s:
             t.eq([create(s, TYPO), create(s, SUPER)], [False, True], name + " by a stranger and by the super user")
@@ -69,7 +68,7 @@ def the_setting_decides(t):
             t.ok(logins.digest_id(OWNER) not in s.word("conf") + s.stderr(), "the hash is not shown")
 
 
-def nobody_wins_by_coming_first(t):
+def test_nobody_wins_by_coming_first(t):
     with Server(REQUIRED) as s:
         t.eq([name for name, (_, create) in WAYS.items() if name != "the command" and create(s, TYPO)], [], "winners")
         t.ok("etcdOwner" in s.etcd(OWNER, "kv/put", key="L2s=").json["message"], "etcd's error")
@@ -98,7 +97,7 @@ def read_only_by_acl(s):
         yield s.run_as(SUPER, "keyspace", "close", root, "--acl", "%s:r,%s:cdrw" % (identity(READER), identity(OWNER)))
 
 
-def sessions_need_write_access(t):
+def test_sessions_need_write_access(t):
     for restrict in read_only_by_role, read_only_by_acl:
         with Server({}) as s:
             s.etcd(OWNER, "kv/put", key="L2s=")
@@ -111,7 +110,7 @@ def sessions_need_write_access(t):
                       for path in ("create", "renew/" + session, "destroy/" + session)], [status] * 3, login)
 
 
-def leases_of_readers(t):
+def test_leases_of_readers(t):
     def statuses(login, lease, *calls, **fields):
         return [s.etcd(login, "lease/" + call, ID=lease, TTL=600, **fields).status for call in calls]
 
@@ -132,7 +131,7 @@ def leases_of_readers(t):
             t.eq(statuses(OWNER, 7, "leases", "timetolive", "keepalive", "revoke", "grant"), [200] * 5, "the writer")
 
 
-def quotas_need_the_admin_right(t):
+def test_quotas_need_the_admin_right(t):
     with Server({**OWNED, "consulRoot": "/kv/consul"}) as s:
         expect(t, pando(s, "create", "-p", "/kv/other"), 0)
         t.eq(s.kv(OWNER, "PUT", "kv/app/k").status, 200, "a key")
@@ -148,7 +147,7 @@ def quotas_need_the_admin_right(t):
         expect(t, pando(s, "quota", "set", "-N", 1, "/kv/other"), 0)
 
 
-def no_quota_lies_in_wait(t):
+def test_no_quota_lies_in_wait(t):
     with Server({**OWNED, "consulRoot": "/kv/consul"}) as s, s.client() as c:
         for path in "/etcd", "/etcd/app", "/kv":
             limits = "/zookeeper/quota%s/zookeeper_limits" % path
@@ -164,7 +163,7 @@ def no_quota_lies_in_wait(t):
         t.eq(s.etcd(OWNER, "kv/put", key=b64(b"/app/k")).status, 200, "the owner's first put")
 
 
-def tokens_hide_passwords(t):
+def test_tokens_hide_passwords(t):
     """Those of logins that are no accounts, which race to create the key. The table of callers has the rest."""
     with etcd_cluster.PandoCluster({logins.SUPER_DIGEST: logins.digest_id(SUPER), **OWNED}) as cluster:
         first, *others = cluster
@@ -193,15 +192,3 @@ def tokens_hide_passwords(t):
             t.eq([put(member, token) for token in (*tokens.values(), old, altered)], [200, 200, 403, 200, 401], "puts")
         set_mode("required")
         t.eq([put(others[0], token) for token in tokens.values()], [200, 401, 401], "once accounts are required")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in (the_setting_decides, nobody_wins_by_coming_first, sessions_need_write_access, leases_of_readers,
-                 quotas_need_the_admin_right, no_quota_lies_in_wait, tokens_hide_passwords):
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

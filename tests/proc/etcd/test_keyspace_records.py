@@ -1,26 +1,23 @@
-#!/usr/bin/env python3
 """What a keyspace leaves in the history, the audit log, the server's log and an export to ZooKeeper."""
 
 import base64
 import contextlib
 import glob
 import json
-import os
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import history_wire  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkfiles  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkwire import buf, i32, i64  # noqa: E402
+import command
+import history_wire
+import pki
+import web
+import zkfiles
+import zkwire
+from pandotest import wait_until
+from zkwire import buf, i32, i64
+
+pytestmark = pytest.mark.needs("etcd")
 
 KEYS_OPEN, KEYS_ATTRIBUTES, KEY_FLAGS = 1110, 1111, 16
 FLAGS = 0x8123456789ABCDEF
@@ -42,7 +39,7 @@ def audited(server):
     return [tuple(line.get(key) for key in ("operation", "znode", "via", "cause")) for line in lines]
 
 
-def ends_of_leases(t):
+def test_ends_of_leases(t):
     port = web.Port()
     with tempfile.NamedTemporaryFile("w", buffering=1) as key, contextlib.ExitStack() as stack:
         key.write("5e" * 32 + "\n")
@@ -65,7 +62,7 @@ def ends_of_leases(t):
         wait_until(lambda: "a directory of a keyspace has no data" in server.stderr(), "the reason for a refusal")
 
 
-def flags_in_the_history(t):
+def test_flags_in_the_history(t):
     """They stand where a time to live does, so only who asks for them may get them."""
     path, flagged = "/consul/k=", FLAGS.to_bytes(8, "big")
     with t.server() as server, server.client() as client:
@@ -87,7 +84,7 @@ def flags_in_the_history(t):
             client.call("delete", path)
 
 
-def export(t):
+def test_export(t):
     port = web.Port()
     with tempfile.TemporaryDirectory() as directory, t.server({"etcdAddress": port.address}) as server:
         call(port, "lease/grant", ID=1, TTL=3600)
@@ -102,14 +99,3 @@ def export(t):
             imported.start()
             paths = [path for path in sorted(zkfiles.read_tree(imported)) if "etcd" in path or "keyspaces" in path]
             t.eq(paths, ["/etcd", "/etcd/a", "/etcd/a/leased="], "what ZooKeeper gets")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (ends_of_leases, flags_in_the_history, export):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

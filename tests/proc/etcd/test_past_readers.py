@@ -1,22 +1,19 @@
-#!/usr/bin/env python3
 """Every port that shows the past follows one rule. A model of it judges random stories of a key and its directory."""
 
-import pathlib
 import random
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import etcd_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from command import expect, pando  # noqa: E402
-from etcd_keys import COMPACTED, DENIED, Keys  # noqa: E402
-from logins import digest_id  # noqa: E402
-from zkwire import ALL, OPEN_ACL  # noqa: E402
+import etcd_cluster
+import httpapi
+import web
+from command import expect, pando
+from etcd_keys import COMPACTED, DENIED, Keys
+from logins import digest_id
+from zkwire import ALL, OPEN_ACL
+
+pytestmark = [pytest.mark.no_asan, pytest.mark.needs("etcd")]
 
 SUPER, ANN = "super:secret", "ann:secret"
 CLOSED = [(ALL, "digest", digest_id(ANN))]
@@ -71,7 +68,7 @@ class Story:
         return {way: set(re.findall(r"VALUE-\d+", repr(text))) for way, text in texts.items()}
 
 
-def stories(t):
+def test_stories(t):
     draw, gateway = random.Random(1), web.Port()
     plots = [["put", "delete", "put", "close", "delete"], ["put", "put", "delete"]]
     plots += [["put"] + draw.choices(STEPS, k=7) for _ in range(14)]
@@ -98,7 +95,7 @@ def stories(t):
             server.start()
 
 
-def replay_beside_other_acls(t):
+def test_replay_beside_other_acls(t):
     """Another application's ACLs hide nothing. If they are too many to keep, a closed node's names stay hidden."""
     closed, reset = ["/app/closed", "/app/closed/name"], ("reset", "/app")
     batches = [["/other%d-%d" % (batch, n) for n in range(500)] for batch in range(40)]
@@ -129,7 +126,7 @@ def start():
     return etcd_cluster.pandod({"DigestAuthenticationProvider.superDigest": digest_id(SUPER)})
 
 
-def roles_of_that_time(t):
+def test_roles_of_that_time(t):
     with start() as server:
         def access(*words):
             expect(t, pando(server, "--auth", "digest:" + SUPER, "access", *words), 0)
@@ -154,7 +151,7 @@ def roles_of_that_time(t):
             server.start()
 
 
-def more_last_acls_than_are_kept(t):
+def test_more_last_acls_than_are_kept(t):
     with start() as server:
         owner, stranger, client = Keys(server, ANN), Keys(server), server.client()
         names = [b"/pods/%02d" % n + b"x" * 900 for n in range(100)]
@@ -166,14 +163,3 @@ def more_last_acls_than_are_kept(t):
         t.ok(owner.range(b"/pods/", b"/pods0", revision) == ([(name, b"old") for name in names], 100, False), "owner")
         t.eq({repr(stranger.range(name, b"", revision)) for name in names}, {str(COMPACTED), str(DENIED)}, "stranger")
         t.eq(stranger.range(b"/podsy", b"", revision), ([(b"/podsy", b"old")], 1, False), "another key")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in stories, replay_beside_other_acls, roles_of_that_time, more_last_acls_than_are_kept:
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

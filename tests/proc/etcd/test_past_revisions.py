@@ -1,21 +1,19 @@
-#!/usr/bin/env python3
 """Past revisions outlive restarts and the window in memory. With --etcd, the first cases run against etcd."""
 
 import os
 import pathlib
 import random
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
-from datadir import check  # noqa: E402
-from etcd_keys import COMPACTED, UNAVAILABLE, Keys  # noqa: E402
-from logins import digest_id  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import etcd_cluster
+from command import expect, pando
+from datadir import check
+from etcd_keys import COMPACTED, UNAVAILABLE, Keys
+from logins import digest_id
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.slow, pytest.mark.threads, pytest.mark.needs("etcd")]
 
 SMALL = {"keyHistoryBytes": "1m", "keyArchiveBytes": "16m", "stateIntervalMs": 20, "history.enable": "no"}
 SUPER = "super:secret"
@@ -42,7 +40,7 @@ def stored(server):
         return stored(server)
 
 
-def every_revision_is_as_it_was(t):
+def test_every_revision_is_as_it_was(t):
     draw, states, events, now = random.Random(1), {}, [], {}
     with start(t) as server:
         keys = Keys(server)
@@ -72,7 +70,7 @@ def every_revision_is_as_it_was(t):
             wait_until(lambda: len(files(server)) == 1, "the compacted segments to go")
 
 
-def an_idle_watcher_resumes_after_the_retention(t):
+def test_an_idle_watcher_resumes_after_the_retention(t):
     with start(t, keyArchiveBytes="1m") as server:
         keys = Keys(server)
         since = keys.put(b"/idle", b"") + 1
@@ -90,7 +88,8 @@ def an_idle_watcher_resumes_after_the_retention(t):
             t.ok(sum(file.stat().st_size for file in files(server)) <= 1 << 20, "the bound")
 
 
-def a_purge_takes_precedence(t):
+@pytest.mark.when(etcd=False)
+def test_a_purge_takes_precedence(t):
     with start(t, **{"DigestAuthenticationProvider.superDigest": digest_id(SUPER), "history.enable": "yes"}) as server:
         keys = Keys(server)
         first = keys.put(b"/db/NAME", b"SECRET")
@@ -108,7 +107,8 @@ def a_purge_takes_precedence(t):
         t.eq(keys.watch(b"/flag", b"", first, 1)[0][0], revision, "an idle watcher")
 
 
-def encrypting_hides_the_clear_value(t):
+@pytest.mark.when(etcd=False)
+def test_encrypting_hides_the_clear_value(t):
     with start(t) as server:
         keys = Keys(server)
         first = keys.put_all({b"/password": b"SECRET", b"/other": b"old"})
@@ -119,7 +119,8 @@ def encrypting_hides_the_clear_value(t):
             keys = restart(server)
 
 
-def old_values_expire_on_an_idle_server(t):
+@pytest.mark.when(etcd=False)
+def test_old_values_expire_on_an_idle_server(t):
     with start(t) as server:
         revisions = [Keys(server).put(b"/k", value) for value in (b"SECRET", b"previous", b"current")]
         server.terminate()
@@ -133,7 +134,8 @@ def old_values_expire_on_an_idle_server(t):
         t.eq(keys.watch(b"/k", b"", revisions[2], 1), [(revisions[2], b"/k", b"current", b"previous")], "the last")
 
 
-def excluded_keys_stay_off_the_disk(t):
+@pytest.mark.when(etcd=False)
+def test_excluded_keys_stay_off_the_disk(t):
     with start(t) as server:
         Keys(server).put(b"/db/NAME", b"SECRET")
         server.settings["history.exclude"] = "/etcd/db"
@@ -148,7 +150,8 @@ def excluded_keys_stay_off_the_disk(t):
         t.eq(stored(server), b"", "an archive that is turned off")
 
 
-def damage_is_a_gap(t):
+@pytest.mark.when(etcd=False)
+def test_damage_is_a_gap(t):
     for damage in os.unlink, lambda f: os.truncate(f, 70000), lambda f: f.write_bytes(f.read_bytes().swapcase()):
         with start(t, keyArchiveBytes="2m") as server:
             keys = Keys(server)
@@ -160,7 +163,8 @@ def damage_is_a_gap(t):
             t.eq(keys.watch(b"/k", b"", revisions[-1], 1)[0][0], revisions[-1], "after it")
 
 
-def a_flipped_bit_is_reported(t):
+@pytest.mark.when(etcd=False)
+def test_a_flipped_bit_is_reported(t):
     with start(t, keyArchiveBytes="2m") as server:
         revisions = [Keys(server).put(b"/k", b"x" * 30000) for _ in range(12)]
         server.terminate()
@@ -178,7 +182,8 @@ def a_flipped_bit_is_reported(t):
         wait_until(lambda: first.name + " is corrupt" in server.stderr(), "the log to name the file")
 
 
-def a_refilled_member_sends_watchers_on(t):
+@pytest.mark.when(etcd=False)
+def test_a_refilled_member_sends_watchers_on(t):
     log = {"logSegmentBytes": "2m", "logRetainBytes": 0, "jute.maxbuffer": 400000}
     with etcd_cluster.PandoCluster({**SMALL, **log}) as cluster:
         keys = Keys(cluster[1])
@@ -199,19 +204,3 @@ def a_refilled_member_sends_watchers_on(t):
         t.ok(keys.watch(b"/gone", b"", first, 1) in (UNAVAILABLE, COMPACTED), "one that has missed something")
         wait_until(lambda: keys.watch(b"/k", b"", first, 1) == COMPACTED, "an answer for a client without another",
                    pause=0.25)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
-    tests = [every_revision_is_as_it_was, an_idle_watcher_resumes_after_the_retention]
-    if not t.options.etcd:
-        tests += [a_purge_takes_precedence, excluded_keys_stay_off_the_disk, damage_is_a_gap, a_flipped_bit_is_reported,
-                  encrypting_hides_the_clear_value, old_values_expire_on_an_idle_server,
-                  a_refilled_member_sends_watchers_on]
-    for test in tests:
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,23 +1,20 @@
-#!/usr/bin/env python3
 """Renewals of leases need no disk, and a restore waits for the holders of leases."""
 
 import os
-import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import disks  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-from grpc_wire import Connection, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import command
+import disks
+import etcd_cluster
+from grpc_wire import Connection, framed
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.threads, pytest.mark.needs("etcd")]
 
 LEASE = "/etcdserverpb.Lease/Lease"
 ID, TTL = 2, 3  # fields of the replies
@@ -40,7 +37,7 @@ def remaining(conn, number):
     return conn.call(LEASE + "TimeToLive", [(1, number)]).messages[0][TTL][0]
 
 
-def while_all_disks_hang(t):
+def test_while_all_disks_hang(t):
     with tempfile.TemporaryDirectory() as folder, etcd_cluster.PandoCluster(SETTINGS, start=False) as cluster:
         faults = disks.Faults(t, folder)
         cluster.before = faults.prefix()
@@ -64,7 +61,7 @@ def while_all_disks_hang(t):
             faults.set("")
 
 
-def wait_after_a_restore(t):
+def test_wait_after_a_restore(t):
     with etcd_cluster.pandod({"backupFromLoopback": "true"}) as server, Connection(server.gateway) as conn:
         for ttl, expected in (10, 60), (90, 90), (3600, 90):
             grant(conn, ttl, [ttl])
@@ -72,14 +69,3 @@ def wait_after_a_restore(t):
             command.Tool(t, server).must("backup", backup)
             said = subprocess.check_output([server.path, "--data", backup + ".data", "--restore", backup], text=True)
             t.eq(re.findall(r"waits (\d+) s", said), [str(expected)], "after a lease of %d s" % ttl)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    for test in while_all_disks_hang, wait_after_a_restore:
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,30 +1,34 @@
-#!/usr/bin/env python3
 """Long replies, many readers and many connections on etcd's and Consul's ports, within a memory budget.
 
-The ordinary run has an eighth of a 1 GiB container's budget. With --full it has all of it, and the sizes to match."""
+The ordinary run has an eighth of a 1 GiB container's budget. The variant full has all of it, and the sizes to match."""
 
 import base64
 import contextlib
 import hashlib
 import http.client
 import json
-import os
 import random
 import resource
 import socket
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import pandotest
+import pki
+import web
+from grpc_wire import Connection, decode, framed
+from pandotest import wait_until
+from variants import Variant
+
+OPTIONS = {"full": False}  # at the size for 1 GiB
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.threads),
+    Variant("full", pytest.mark.long, full=True),
+]
 
 RANGE, PUT, DELETE, TXN = ("/etcdserverpb.KV/" + name for name in ("Range", "Put", "DeleteRange", "Txn"))
 WATCH, RANGE_STREAM = "/etcdserverpb.Watch/Watch", RANGE + "Stream"
@@ -98,7 +102,15 @@ def begin_range(server, method=RANGE):
     return c, stream
 
 
-def long_ranges_of_etcd(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if files < sized(t, 4096, 20000):
+        pandotest.skip("a higher limit of open files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+
+
+def test_long_ranges_of_etcd(t):
     count = sized(t, 24, 400)
     expected = digests(pairs_of(count))
     with serving(t) as server:
@@ -124,7 +136,7 @@ def long_ranges_of_etcd(t):
         t.eq(shed(server), 0, "connections that were closed")
 
 
-def streamed_ranges(t):
+def test_streamed_ranges(t):
     def merged(stream):
         """Protobuf merges messages by joining their bytes."""
         pieces = [message[1][0] for message in stream.messages]
@@ -159,7 +171,7 @@ def streamed_ranges(t):
             t.eq(writer.call(RANGE_STREAM, ALL + [field]).status[0], UNIMPLEMENTED, "%s sorts or filters" % (field,))
 
 
-def a_chunk_for_each_reply(t):
+def test_a_chunk_for_each_reply(t):
     def begin_watch(version, body):
         sock = stack.enter_context(server.gateway.socket(receive_buffer=1 << 16))
         sock.sendall(b"POST /v3/watch HTTP/%s\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s"
@@ -191,7 +203,7 @@ def a_chunk_for_each_reply(t):
              [[name, b"\n"] for name in ("result", "result", "error")], "a stream that ends with an error")
 
 
-def long_listings_of_consul(t):
+def test_long_listings_of_consul(t):
     count = sized(t, 24, 400)
     with serving(t) as server:
         for key, value in pairs_of(count):
@@ -204,7 +216,7 @@ def long_listings_of_consul(t):
         begin(server, server.consul, "GET", "/v1/kv/k?recurse").getresponse()  # unread at the stop
 
 
-def long_lists_of_leases(t):
+def test_long_lists_of_leases(t):
     """As JSON, the sessions and the keys are each longer than a reply may be in memory."""
     with serving(t, {"httpMaxBufferBytes": "1m", "httpMaxBodyBytes": "512k"}) as server:
         ids = [server.consul.session(Name="n" * 170, Node="ab"[i % 2]) for i in range(2400)]
@@ -224,7 +236,7 @@ def long_lists_of_leases(t):
         t.ok(list(map(base64.b64decode, first["keys"])) == keys, "all keys from the gateway")
 
 
-def the_end_of_a_long_reply(t):
+def test_the_end_of_a_long_reply(t):
     def ask(server, version):
         sock = server.consul.socket(receive_buffer=1 << 16)
         sock.sendall(b"GET /v1/kv/k?recurse HTTP/%s\r\nHost: localhost\r\n\r\n" % version)
@@ -244,7 +256,7 @@ def the_end_of_a_long_reply(t):
         t.ok(False, "over HTTP/1.0, a reply that was cut off looks complete")
 
 
-def a_separator_above_many_keys(t):
+def test_a_separator_above_many_keys(t):
     count, key_bytes = sized(t, (1280, 3000), (460800, 90))
     with serving(t, sized(t, {"maxReplyBytes": "2m"}, {})) as server:
         for first in range(0, count, 128):
@@ -254,7 +266,7 @@ def a_separator_above_many_keys(t):
         t.eq(server.consul.read("vault/", keys="").status, sized(t, 413, 200), "only an explicit maxReplyBytes limits")
 
 
-def many_watchers_of_a_large_value(t):
+def test_many_watchers_of_a_large_value(t):
     with serving(t) as server:
         server.consul.put("k")
         query = "/v1/kv/k?index=%d" % server.consul.entry("k")["ModifyIndex"]
@@ -275,7 +287,7 @@ def many_watchers_of_a_large_value(t):
         t.ok(all(json.load(one.getresponse())[0]["Value"] == text for one in queries), "blocking queries")
 
 
-def readers_that_keep_old_values_alive(t):
+def test_readers_that_keep_old_values_alive(t):
     """Each keeps its own generation of the values, and together they overfill the pool."""
     count, generations = sized(t, 11, 300), sized(t, 6, 4)
     with serving(t, {"stateIntervalMs": 100}, 64) as server:
@@ -307,7 +319,7 @@ def readers_that_keep_old_values_alive(t):
             t.ok(True, "its client sees that it is incomplete")
 
 
-def many_watch_streams(t):
+def test_many_watch_streams(t):
     most = sized(t, 256, 5120)
     with serving(t, {"httpMaxBufferBytes": most * 4096, "httpMaxBodyBytes": "512k"}) as server:
         c = connect(server)
@@ -318,7 +330,7 @@ def many_watch_streams(t):
         t.eq(c.call(PUT, [(1, b"k")]).status, OK, "other calls go on")
 
 
-def watchers_whose_sends_are_shared(t):
+def test_watchers_whose_sends_are_shared(t):
     """From 128 connections on, the helper thread encrypts and sends too."""
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
@@ -338,7 +350,7 @@ def watchers_whose_sends_are_shared(t):
                 t.eq({decode(decode(reply[11][0])[2][0])[5][0] for reply in replies}, {value}, "with the value")
 
 
-def idle_tls_connections(t):
+def test_idle_tls_connections(t):
     count = sized(t, 280, 5000)
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
@@ -354,22 +366,3 @@ def idle_tls_connections(t):
             t.ok(any(writer.call(PUT, [(1, key), (2, value)]).status[0] == EXHAUSTED for key, value in pairs_of(2000)),
                  "the tree is filled")
             wait_until(lambda: shed(server) > 0, "the tree to take its memory back")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--full", action="store_true", help="at the size for 1 GiB")))
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    if files < sized(t, 4096, 20000):
-        pandotest.skip("a higher limit of open files")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    for case in (long_ranges_of_etcd, long_listings_of_consul, the_end_of_a_long_reply, a_separator_above_many_keys,
-                 many_watchers_of_a_large_value, readers_that_keep_old_values_alive, many_watch_streams,
-                 watchers_whose_sends_are_shared, idle_tls_connections, streamed_ranges, a_chunk_for_each_reply,
-                 long_lists_of_leases):
-        t.run(case.__name__.replace("_", " "), case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

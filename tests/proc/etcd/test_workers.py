@@ -1,30 +1,42 @@
-#!/usr/bin/env python3
 """The HTTP, etcd and Consul ports on several threads, and what the last two accept that pando's own does not."""
 
 import concurrent.futures
 import contextlib
-import pathlib
 import re
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from grpc_wire import Connection  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import pandotest
+import pki
+import web
+import zkwire
+from grpc_wire import Connection
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.threads, pytest.mark.gate(stage="thread"), pytest.mark.needs("etcd")]
 
 THREADS = 3
 PUT = "/etcdserverpb.KV/Put"
 
 
-def one_carrier_a_shard(t, server):
+@pytest.fixture(scope="module")
+def server():
+    with tempfile.TemporaryDirectory() as folder:
+        ca = pki.CA(folder)
+        server = pandotest.Pandod(ca.settings(ca.member("server")), start=False)
+        server.http = web.Port()
+        server.https = web.Port(context=ca.context(ca.client("app")))
+        server.settings.update({"httpAddress": server.http.address, "httpsAddress": server.https.address,
+                                "ioThreads": THREADS, "4lw.commands.whitelist": "*", "httpTimeoutMs": "1h"})
+        with consul_cluster.open_port(etcd_cluster.open_port(server, server.settings), server.settings).start():
+            etcd_cluster.wait_healthy(server)
+            yield server
+
+
+def test_one_carrier_a_shard(t, server):
     with contextlib.ExitStack() as stack:
         for _ in range(THREADS):
             stack.enter_context(Connection(server.gateway)).call(PUT, [(1, b"/key")])
@@ -35,7 +47,7 @@ def one_carrier_a_shard(t, server):
     t.eq(server.word("cons").count("internal"), THREADS, "it needs no other session")
 
 
-def moving_connections(t, server):
+def test_moving_connections(t, server):
     """Each probe takes a connection, with all that is pipelined on it, to the acceptor and then to the next worker."""
     def run(number):
         values = [b"<%d>" % i + b"." * (i * 300) for i in range(20)]
@@ -52,14 +64,14 @@ def moving_connections(t, server):
     wait_until(lambda: server.http.metrics()["pando_http_connections"] == 1, "their places to be free")
 
 
-def refusals(t, server):
+def test_refusals(t, server):
     reply = server.consul.request("PUT", "/v1/txn?token=hidden", body=b"x" * (16 << 20))
     t.eq((reply.status, b"too large" in reply.body), (413, True), "a client that sends all before it reads")
     line = server.output.wait_line(lambda line: "too large" in line, zkwire.PATIENCE)
     t.ok('"/v1/txn"' in line and "hidden" not in line, line)
 
 
-def leniency(t, server):
+def test_leniency(t, server):
     for port, path in (server.gateway, "/metrics"), (server.consul, "/v1/status/leader"):
         node = {"User-Agent": "node", "Accept-Language": "*", "Sec-Fetch-Mode": "cors"}
         for headers, status in (({}, 200), (node, 200), ({"User-Agent": "Mozilla/5.0"}, 403),
@@ -75,7 +87,7 @@ def leniency(t, server):
     t.eq(server.consul.get("/v1/kv/twice").json[0]["Flags"], 1, "otherwise the first counts")
 
 
-def stop(t, server):
+def test_stop(t, server):
     with server.http.socket() as busy, server.https.socket() as idle:
         busy.sendall(b"PUT /v1/nodes/last HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n")
         t.eq(busy.recv(100), b"HTTP/1.1 100 Continue\r\n\r\n", "the request has begun")
@@ -85,22 +97,3 @@ def stop(t, server):
         busy.sendall(b"x")
         t.eq(web.read_reply(busy).status, 201, "the request is served")
     t.eq(server.wait(), 0, "the exit status: " + server.stderr()[-3000:])
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with tempfile.TemporaryDirectory() as folder:
-        ca = pki.CA(folder)
-        server = pandotest.Pandod(ca.settings(ca.member("server")), start=False)
-        server.http, server.https = web.Port(), web.Port(context=ca.context(ca.client("app")))
-        server.settings.update({"httpAddress": server.http.address, "httpsAddress": server.https.address,
-                                "ioThreads": THREADS, "4lw.commands.whitelist": "*", "httpTimeoutMs": "1h"})
-        with consul_cluster.open_port(etcd_cluster.open_port(server, server.settings), server.settings).start():
-            etcd_cluster.wait_healthy(server)
-            for case in one_carrier_a_shard, moving_connections, refusals, leniency, stop:
-                t.run(case.__name__.replace("_", " "), case, server)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

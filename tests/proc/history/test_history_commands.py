@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """why, log, diff, restore, --at and watch --from, against real servers."""
 
 import contextlib
@@ -6,23 +5,23 @@ import datetime
 import json
 import os
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python"), HERE]
-sys.path.append(os.path.join(sys.path[0], "../../proc/zookeeper"))
+import pytest
 
-import command  # noqa: E402
-import older  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from behaviour.once import Once  # noqa: E402
-from command import expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from interloper import Interloper  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkwire import ADMIN, ALL, EPHEMERAL, OPEN_ACL, READ, SEQUENTIAL  # noqa: E402
+import built
+import command
+import older
+import pandotest
+import zkwire
+from behaviour.once import Once
+from command import expect, pando
+from ensemble import Ensemble
+from interloper import Interloper
+from pandotest import wait_until
+from zkwire import ADMIN, ALL, EPHEMERAL, OPEN_ACL, READ, SEQUENTIAL
+
+pytestmark = pytest.mark.quick
+PROGRAM = built.target("tests/client/client_history")
 
 ROOT, ANN = "digest:root:secret", "digest:ann:secret"
 ANN_ID = "ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM="
@@ -66,7 +65,13 @@ def wait_gone(client, path):
 
 # ---- why ----
 
-def endings(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+def test_endings(t, server):
     """Each way to lose a lock or an ephemeral node, and the two ways in which other nodes go by themselves."""
     def contend(owner, name):
         build(other, "/" + name)
@@ -117,7 +122,7 @@ def endings(t, server):
         expect(t, pando(server, "why", "--session", name_of(other)), 0, "is open")
 
 
-def tenures(t, server):
+def test_tenures(t, server):
     with server.client() as a, server.client() as b, server.client() as c:
         build(a, "/rw")
         nodes = [client.must("create", "/rw/" + name, data, flags=EPHEMERAL | SEQUENTIAL) for client, name, data in
@@ -138,7 +143,7 @@ def tenures(t, server):
     t.eq([one["state"] for one in why(t, server, "/ours")["tenures"]], ["ended"] * 2, "tenures of `pando lock`")
 
 
-def held_since(t, server):
+def test_held_since(t, server):
     with server.client() as a, server.client() as b:
         build(a, "/since")
         first = a.must("create", "/since/a__lock__", b"ann", flags=EPHEMERAL | SEQUENTIAL)
@@ -158,7 +163,7 @@ def held_since(t, server):
         expect(t, pando(bare, "locks"), 0, "JOINED", "ann")
 
 
-def a_long_story(t, server):
+def test_a_long_story(t, server):
     with server.client() as client:
         build(client, "/busy")
         deleted = client.call("delete", "/busy").zxid
@@ -180,7 +185,7 @@ def a_long_story(t, server):
         expect(t, pando(server, *words), 2)
 
 
-def absent_long_ago(t, server):
+def test_absent_long_ago(t, server):
     """The server needs several requests, and learns only in the last that the node did not exist."""
     with server.client() as client:
         created = build(client, "/young")
@@ -189,7 +194,7 @@ def absent_long_ago(t, server):
     t.eq(pando(server, "diff", "-q", "--from", created - 1, "/young"), (0, "created  /young\n"), "the difference")
 
 
-def times(t, server):
+def test_times(t, server):
     with server.client() as client:
         build(client, "/clock")
         first = client.must("set", "/clock", b"first").mtime
@@ -213,7 +218,7 @@ def times(t, server):
     expect(t, pando(server, "ls", "--at", "9999-01-01"), 2, "in the future")
 
 
-def old_states_look_like_live_ones(t, server):
+def test_old_states_look_like_live_ones(t, server):
     with server.client() as client:
         zxid = build(client, "/v", "/v/a", "/v/a/x", "/v/a/x/y", "/v/a-b", "/v/b", "/v/b/z")
         forms = [["tree", "-v"], ["tree", "-d", 1], ["ls"], ["ls", "-s"], ["ls", "-l"], ["ls", "-R"], ["get", "-s"],
@@ -229,7 +234,7 @@ def old_states_look_like_live_ones(t, server):
     t.eq(command.pando("-s", server.hosts + "/v", "ls", "-R", "--at", str(zxid), "/b"), (0, "/b\n/b/z\n"), "a chroot")
 
 
-def hostile_text(t, server):
+def test_hostile_text(t, server):
     evil, path = "\x1b[2J\r\n2026-01-01  forged\x07\x9b", '/evil/a "b" %s\\n $(x)'
     with logged_in(server, "digest:e\x1b[31m\nve:pw") as client:
         before = build(client, "/evil")
@@ -248,7 +253,7 @@ def hostile_text(t, server):
 
 # ---- restore ----
 
-def restore_refuses_races(t, server):
+def test_restore_refuses_races(t, server):
     races = {"a set": [("set", "/r/set", b"theirs")],
              "a set of a node that needs none": [("set", "/r/same", b"theirs")],
              "a delete and a create": [("delete", "/r/set"), ("create", "/r/set", b"new")],
@@ -293,21 +298,7 @@ def restore_refuses_races(t, server):
         expect(t, pando(server, "restore", "--at", zxid, "/r/set"), 1, "the parent is ephemeral")
 
 
-def undo_plans_around_races(t, server):
-    """A write between the plan and its transaction makes the node another's, also if it is to another part of it."""
-    acl, data = ("set_acl", "/u/a", OPEN_ACL + ANN_ONLY), ("set", "/u/a", b"new")
-    with logged_in(server) as ann, server.client() as other:
-        for anns, theirs in (acl, data), (data, acl), (data, data):
-            pando(server, "delete", "-rf", "/u")
-            zxid = build(other, "/u", "/u/a")
-            ann.must(*anns)
-            ann.must("create", "/u/b")
-            with Interloper(server, lambda theirs=theirs: other.must(*theirs)) as racy:
-                expect(t, pando(racy, "restore", "--at", zxid, "--by", "digest:ann", "/u"), 0,
-                       "skip-changed    /u/a", "1 write")
-
-
-def sweeping_restore(t, server):
+def test_sweeping_restore(t, server):
     with server.client() as client:
         born = build(client, "/new", "/new/a")
         for hosts, path, text in ((server.hosts, "/new", "/new did not exist"), (server.hosts, "/", "every app"),
@@ -322,7 +313,7 @@ def sweeping_restore(t, server):
         expect(t, pando(server, *text.partition("use `pando")[2].strip("`\n").split(), "-y"), 0, "delete   /new\n")
 
 
-def without_a_quorum(t, _):
+def test_without_a_quorum(t):
     with Ensemble(t.server_class, settings={"readonlymode.enabled": "true"}) as ensemble:
         member = ensemble[1]
         with member.client() as client:
@@ -334,7 +325,7 @@ def without_a_quorum(t, _):
             expect(t, pando(member, "--read-only", *words), NO_SERVER, "no quorum")
 
 
-def large_restore(t, server):
+def test_large_restore(t, server):
     with server.client() as client:
         build(client, "/big")
         for i in range(5):
@@ -348,7 +339,21 @@ def large_restore(t, server):
         t.eq(pando(server, "diff", "--from", zxid, "/big"), (0, ""), "the second run finishes it")
 
 
-def restored_queue(t, server):
+def test_undo_plans_around_races(t, server):
+    """A write between the plan and its transaction makes the node another's, also if it is to another part of it."""
+    acl, data = ("set_acl", "/u/a", OPEN_ACL + ANN_ONLY), ("set", "/u/a", b"new")
+    with logged_in(server) as ann, server.client() as other:
+        for anns, theirs in (acl, data), (data, acl), (data, data):
+            pando(server, "delete", "-rf", "/u")
+            zxid = build(other, "/u", "/u/a")
+            ann.must(*anns)
+            ann.must("create", "/u/b")
+            with Interloper(server, lambda theirs=theirs: other.must(*theirs)) as racy:
+                expect(t, pando(racy, "restore", "--at", zxid, "--by", "digest:ann", "/u"), 0,
+                       "skip-changed    /u/a", "1 write")
+
+
+def test_restored_queue(t, server):
     with server.client() as client:
         build(client, "/q")
         items = [client.must("create", "/q/item-", flags=SEQUENTIAL) for _ in range(3)]
@@ -365,7 +370,7 @@ def restored_queue(t, server):
 
 # ---- access ----
 
-def acls(t, server):
+def test_acls(t, server):
     with logged_in(server) as ann:
         empty = build(ann, "/s")
         ann.must("create", "/s/opened", b"hunter1", ANN_ONLY)
@@ -398,7 +403,7 @@ def acls(t, server):
         expect(t, pando(server, "restore", "--at", zxid, "/shared"), DENIED, "or its ACL")
 
 
-def hidden_deletion(t, server):
+def test_hidden_deletion(t, server):
     """An earlier deletion that the caller may see must not pass for the last one."""
     with logged_in(server) as ann:
         build(ann, "/twice")
@@ -409,7 +414,7 @@ def hidden_deletion(t, server):
     expect(t, pando(server, "why", "/twice"), DENIED, "permission denied to see how it went")
 
 
-def roles(t, _):
+def test_roles(t):
     with t.server(SETTINGS) as server, logged_in(server, ROOT) as root:
         zxid = build(root, "/mine", "/mine/x", "/theirs")
         for line in ("grant app r /mine", "bind app digest:" + ANN_ID, "mode enforce"):
@@ -434,7 +439,7 @@ def watching(hosts, *words):
             process.kill()
 
 
-def watch_selects(t, server):
+def test_watch_selects(t, server):
     with server.client() as client:
         zxid = build(client, "/w", "/w/a", "/w/b", "/w/c")
         build(client, "/w/c/no", "/w/a/child", "/w/a/child/no")
@@ -444,7 +449,7 @@ def watch_selects(t, server):
                    "echo $PANDO_EVENT $PANDO_PATH"), (0, "created /w/a/child\nacl /w/b\n"), "two paths and a command")
 
 
-def watch_resumes(t, _):
+def test_watch_resumes(t):
     with Ensemble(t.server_class) as ensemble:
         with ensemble[1].client() as client:
             start = client.call("create", "/n", b"0").zxid
@@ -472,7 +477,7 @@ def watch_resumes(t, _):
                  [(str(i), str(i + 1)) for i in range(count)], "every change, once")
 
 
-def gaps(t, _):
+def test_gaps(t):
     """Member 1 runs for a while without a history."""
     with Ensemble(t.server_class, settings={"logRetainBytes": 0, "stateIntervalMs": 20}) as ensemble:
         member = ensemble[1]
@@ -507,7 +512,7 @@ def gaps(t, _):
             t.eq(pando(ensemble, "get", "--at", start, "/g"), (0, "/g"), "likewise")
 
 
-def pruned(t, _):
+def test_pruned(t):
     with t.server({"history.maxBytes": 1 << 20}) as server, server.client() as client:
         start = build(client, "/old", "/filler", "/elect")
         client.must("create", "/elect/latch-", b"veteran", flags=EPHEMERAL | SEQUENTIAL)
@@ -522,36 +527,20 @@ def pruned(t, _):
         expect(t, pando(server, "why", "--session", name_of(client)), 0, "is open", "/filler  changed")
 
 
-def zookeeper(t, server):
+def test_zookeeper(t, server):
     with older.Older(server.address, 8) as other:
         for words in (["why", "/"], ["ls", "--at", 1], ["watch", "--from", 1, "/"]):
             expect(t, pando(other, *words), NO_HISTORY, "ZooKeeper")
 
 
-def completion(t, server):
+def test_completion(t, server):
     for words, want in ((["history", ""], "purge\nstatus\n"), (["restore", "--d"], "--dry-run\n"),
                         (["diff", "--from", "10m", "/zook"], "/zookeeper/\n")):
         t.eq(pando(server, "complete", "--", *words), (0, want), words)
 
 
-def library(t, server):
-    program = os.environ.get("PANDO_CLIENT_HISTORY", os.path.join(pandotest.ROOT, "build/tests/client/client_history"))
+def test_library(t, server):
+    program = PROGRAM
     done = subprocess.run([program, server.hosts], capture_output=True, text=True, timeout=command.PATIENCE,
                           check=False)
     t.eq(done.returncode, 0, done.stdout + done.stderr)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server(SETTINGS) as server:
-        for test in (endings, tenures, held_since, a_long_story, absent_long_ago, times, old_states_look_like_live_ones,
-                     hostile_text, restore_refuses_races, sweeping_restore, without_a_quorum, large_restore,
-                     undo_plans_around_races, restored_queue, acls, hidden_deletion, roles, watch_selects,
-                     watch_resumes, gaps, pruned, zookeeper, completion, library):
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

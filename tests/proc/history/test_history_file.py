@@ -1,26 +1,29 @@
-#!/usr/bin/env python3
 """The history of real servers across restarts, kill -9, a failing or full disk, a snapshot and a foreign file."""
 
-import argparse
 import os
 import pathlib
 import shutil
 import stat
 import subprocess
-import sys
 import tempfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parents[1] / "lib/python")]
+import pytest
 
-import history_wire as hw  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from datadir import MIB  # noqa: E402
-from disks import small_disk, take_room  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import Pandod, Runner, Server, metric, wait_until  # noqa: E402
+import built
+import history_wire as hw
+import zkwire
+from datadir import MIB
+from disks import small_disk, take_room
+from ensemble import Ensemble
+from pandotest import Checks, Pandod, Server, metric, wait_until
+from variants import Variant
+
+OPTIONS = {"full": False}  # only the full disk, which needs a mount
+pytestmark = pytest.mark.threads
+VARIANTS = [
+    Variant("plain", pytest.mark.gate(stage="thread")),
+    Variant("full", full=True),
+]
 
 EPHEMERAL = 1
 
@@ -50,7 +53,8 @@ def refusal(server: Server, path: str, zxid: int) -> int:
     return 0
 
 
-def restarts_leave_no_gap(t: Runner) -> None:
+@pytest.mark.when(full=False)
+def test_restarts_leave_no_gap(t: Checks) -> None:
     """The state file is flushed ten times as often as the history commits by itself."""
     with Pandod({"stateIntervalMs": 10}) as server:
         written = []
@@ -75,7 +79,8 @@ def wait_for_flush(server: Server) -> None:
             wait_until(lambda: metric(server, "zk_pando_state_rows_waiting") == 0, "a flush", pause=0.002)
 
 
-def switched_off_damaged_or_replaced(t: Runner) -> None:
+@pytest.mark.when(full=False)
+def test_switched_off_damaged_or_replaced(t: Checks) -> None:
     with Pandod() as server:
         path = pathlib.Path(server.data, "history.db")
         first = write(server, b"1")
@@ -111,10 +116,11 @@ def switched_off_damaged_or_replaced(t: Runner) -> None:
         t.eq(values(server, "/a"), ([b"5"], "replaced"), "with another ensemble's file")
 
 
-def a_failing_file_stops_nothing(t: Runner) -> None:
+@pytest.mark.when(full=False)
+def test_a_failing_file_stops_nothing(t: Checks) -> None:
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         faults = pathlib.Path(folder, "faults")
-        os.environ.update(LD_PRELOAD=t.options.module, PANDO_FAULTS=str(faults),
+        os.environ.update(LD_PRELOAD=built.FAULTY_DISK, PANDO_FAULTS=str(faults),
                           ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
         try:
             server = Pandod({"stateIntervalMs": 10})
@@ -130,7 +136,8 @@ def a_failing_file_stops_nothing(t: Runner) -> None:
             t.eq(values(server, "/a")[1], "damaged", "what comes before it")
 
 
-def an_ensemble(t: Runner) -> None:
+@pytest.mark.when(full=False)
+def test_an_ensemble(t: Checks) -> None:
     settings = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0, "stateIntervalMs": 20,
                 "minSessionTimeout": 300}
     with Ensemble(Pandod, settings=settings) as ensemble:
@@ -162,7 +169,8 @@ def an_ensemble(t: Runner) -> None:
         t.eq((refusal(lagging, "/a", first), refusal(other, "/a", first)), (hw.GAP, 0), "another member knows")
 
 
-def a_full_disk_takes_the_history_first(t: Runner) -> None:
+@pytest.mark.when(full=True)
+def test_a_full_disk_takes_the_history_first(t: Checks) -> None:
     settings = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0, "stateIntervalMs": 20,
                 "diskReserveBytes": 8 * MIB}
     with small_disk(64) as disk, Pandod(settings, folder=disk) as server, server.client() as client:
@@ -191,7 +199,8 @@ def a_full_disk_takes_the_history_first(t: Runner) -> None:
         t.eq(values(server, "/a")[1], "disk full", "after a gap")
 
 
-def the_history_makes_room_for_a_snapshot(t: Runner) -> None:
+@pytest.mark.when(full=True)
+def test_the_history_makes_room_for_a_snapshot(t: Checks) -> None:
     settings = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0, "stateIntervalMs": 20,
                 "diskReserveBytes": 8 * MIB}
     with small_disk(96) as one, small_disk(96) as two, \
@@ -209,21 +218,3 @@ def the_history_makes_room_for_a_snapshot(t: Runner) -> None:
         ensemble.wait_whole()
         write(ensemble[3], b"seen")
         t.eq(values(ensemble[3], "/a")[1], "snapshot", "how the member caught up")
-
-
-def main() -> None:
-    def more(parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--module", type=os.path.abspath, help="faulty_disk.so")
-        parser.add_argument("--full", action="store_true", help="only the full disk, which needs a mount")
-
-    options, server_class = pandotest.arguments(__doc__, more)
-    runner = Runner(options, server_class)
-    tests = [restarts_leave_no_gap, switched_off_damaged_or_replaced, a_failing_file_stops_nothing, an_ensemble]
-    full_disk_tests = [a_full_disk_takes_the_history_first, the_history_makes_room_for_a_snapshot]
-    for test in full_disk_tests if options.full else tests:
-        runner.run(test.__name__.replace("_", " "), test)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Quarantined data keeps its history, and pandod --inspect serves it, as docs/operate/incidents.md says."""
 
 import contextlib
@@ -7,16 +6,12 @@ import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
-
-import pandotest  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import pandotest
+from command import PATIENCE, expect, pando
+from ensemble import Ensemble
 
 EPHEMERAL = 1
 NOT_ALLOWED = 7
@@ -61,7 +56,7 @@ def accident(t, server):
         expect(t, pando(server, "--auth", "digest:ann:secret", *words), 0)
 
 
-def set_aside(t):
+def test_set_aside(t):
     with t.server(SETTINGS) as server:
         accident(t, server)
         client = server.client(timeout=1000)
@@ -83,7 +78,7 @@ def set_aside(t):
         expect(t, pandod(server, "--inspect", server.data, "--env"), 1, "neither -c nor --env")
 
 
-def new_ensemble(t):
+def test_new_ensemble(t):
     """The survivor crashes, with an entry that it could not commit."""
     with Ensemble(t.server_class, settings=SETTINGS) as ensemble:
         survivor = ensemble.wait_leader()
@@ -107,7 +102,7 @@ def new_ensemble(t):
             t.ok("gap" not in expect(t, ask("log", "-r", "-v", "/app"), 0, "first", "second", "lost"), "no gap")
 
 
-def a_foreign_file(t):
+def test_a_foreign_file(t):
     with t.server() as server, t.server() as stranger:
         accident(t, stranger)
         stranger.terminate()
@@ -118,14 +113,3 @@ def a_foreign_file(t):
         with inspected(t, server) as (ask, output):
             t.ok("rely on `pando log` alone" in output.text(), "a warning that it has no tree")
             expect(t, ask("log", "-r", "-v", "/app"), 0, "lost", "digest:ann")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in set_aside, new_ensemble, a_foreign_file:
-        runner.run(test.__name__.replace("_", " "), test)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

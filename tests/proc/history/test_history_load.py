@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 """Undo after large deletes and floods, and around excluded subtrees, with real servers."""
 
-import pathlib
 import random
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
+from command import expect, pando
+
+pytestmark = pytest.mark.no_asan
 
 NO_HISTORY = 12
 
@@ -18,7 +15,7 @@ def value(number, size):
     return random.Random(number).randbytes(size)
 
 
-def large_delete(t):
+def test_large_delete(t):
     count = 900
     with t.server() as server:
         with server.client() as client:
@@ -35,7 +32,7 @@ def large_delete(t):
             t.ok(all(client.must("get", f"/big/{i}")[0] == value(i, 100000) for i in range(count)), "every value")
 
 
-def flood(t):
+def test_flood(t):
     """One multi that fills half of a small queue is a flood, however slow the machine is."""
     with t.server({"memoryBudgetBytes": "128m"}) as server, server.client() as client:
         client.must("create", "/app", b"")
@@ -51,7 +48,7 @@ def flood(t):
         t.eq([client.must("get", path)[0] for path in ("/app/db", "/app/beat")], [b"good", b"first"], "the values")
 
 
-def thinned(t):
+def test_thinned(t):
     with t.server({"history.maxBytes": "16m"}) as server, server.client() as client:
         client.must("create", "/app", b"")
         client.must("create", "/app/blob", b"small")
@@ -66,7 +63,7 @@ def thinned(t):
         t.eq([client.must("get", path)[0] for path in ("/app/db", "/app/blob")], [b"good", value(599, 50000)], "data")
 
 
-def beside_a_fold(t):
+def test_beside_a_fold(t):
     with t.server({"memoryBudgetBytes": "128m"}) as server, server.client() as client:
         for path in "/beat", "/a", "/b", "/a/x", "/b/x":
             client.must("create", path, b"good")
@@ -85,7 +82,7 @@ def beside_a_fold(t):
         t.eq([client.must("get", path)[0] for path in ("/a/x", "/b/x")], [b"good"] * 2, "the values")
 
 
-def a_move_beside_a_fold(t):
+def test_a_move_beside_a_fold(t):
     with t.server({"memoryBudgetBytes": "128m"}) as server, server.client() as client:
         def copies():
             return [path for path in ("/a/x", "/b/x") if client.call("exists", path).err == 0]
@@ -105,7 +102,7 @@ def a_move_beside_a_fold(t):
         t.eq(copies(), ["/a/x"], "after the remedy")
 
 
-def excluded(t):
+def test_excluded(t):
     with t.server({"history.exclude": "/app/secrets"}) as server, server.client() as client:
         for path in "/app", "/app/secrets", "/app/db":
             before = client.call("create", path, b"old").zxid
@@ -116,14 +113,3 @@ def excluded(t):
         expect(t, pando(server, "tree", "--at", before, "/app"), NO_HISTORY, "db", "incomplete")
         expect(t, pando(server, "restore", "--at", before, "/app"), NO_HISTORY, "skip-unknown    /app/secrets\n")
         t.eq((client.must("get", "/app/db")[0], client.must("get", "/app/secrets/new")[0]), (b"old", b""), "data")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in large_delete, flood, thinned, beside_a_fold, a_move_beside_a_fold, excluded:
-        t.run(case.__name__.replace("_", " "), case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

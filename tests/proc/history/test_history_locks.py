@@ -1,16 +1,11 @@
-#!/usr/bin/env python3
 """history and undo beside a service that takes locks on many paths."""
 
 import json
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import Tool  # noqa: E402
+import zkwire
+from command import Tool
 
 PERSISTENT, EPHEMERAL, CONTAINER = 0, 1, 4
 ADMIN = 16
@@ -31,7 +26,11 @@ def received(server):
     return int(server.word("mntr").split("zk_packets_received")[1].split()[0])
 
 
-def locks_are_not_fetched(t, parent_kind):
+@pytest.mark.parametrize("parent_kind", [
+    pytest.param(CONTAINER, id="parents as Curator makes them"),
+    pytest.param(PERSISTENT, id="parents as kazoo makes them"),
+])
+def test_locks_are_not_fetched(t, parent_kind):
     with t.server({"unsafeNoFsync": "yes"}) as server, server.client(timeout=40000) as client:
         tool = Tool(t, server)
         tool.must("create", "/app", "a")
@@ -51,7 +50,7 @@ def locks_are_not_fetched(t, parent_kind):
         t.eq((tool.run("undo", "-y", "/app")[0], tool.must("get", "/app/config")), (0, "right"), "the undo")
 
 
-def a_parent_is_made_twice(t):
+def test_a_parent_is_made_twice(t):
     """A cleaner removes the empty parent just before the lock is taken."""
     with t.server() as server, server.client(timeout=40000) as client:
         tool = Tool(t, server)
@@ -61,11 +60,3 @@ def a_parent_is_made_twice(t):
         take_locks(client, range(AT_ONCE), PERSISTENT)
         lines = map(json.loads, tool.must("-o", "json", "history", "/app").splitlines())
         t.eq([line.get("verb") for line in lines], ["delete", "create"], "what is listed")
-
-
-if __name__ == "__main__":
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("parents as Curator makes them", locks_are_not_fetched, CONTAINER)
-    runner.run("parents as kazoo makes them", locks_are_not_fetched, PERSISTENT)
-    runner.run("a parent is made twice", a_parent_is_made_twice)
-    runner.finish()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Random writes to an ensemble, against a naive model that keeps a copy of the tree for every zxid. At each point,
 --at, diff and restore must agree with it, whichever member is asked, across restarts and changes of leader."""
 
@@ -7,19 +6,17 @@ import bisect
 import collections
 import concurrent.futures
 import json
-import os
 import random
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import command
+import zkwire
+from ensemble import Ensemble
+
+OPTIONS = {"seed": 1, "points": 1000}
+pytestmark = [pytest.mark.slow, pytest.mark.no_asan]
 
 NAMES = ["a", "a-b", "é"]  # by bytes, "a-b" sorts between "a" and "a/a"
 VALUES = [None, b"", b"x", b"one\ntwo\n", b"\xff\x00", b"y" * 3000]
@@ -340,7 +337,8 @@ def disturb(ensemble, phase):
     ensemble.mend()
 
 
-def agree(t, options):
+def test_agrees_with_the_model(t, options):
+    """--at, diff and restore agree with the model."""
     phases, width = 6, 6
     count = -(-options.points // (phases * width))
     with Ensemble(t.server_class, settings=SETTINGS) as ensemble, concurrent.futures.ThreadPoolExecutor(width) as pool:
@@ -358,17 +356,3 @@ def agree(t, options):
         seen = sum((run.seen for run in runs), collections.Counter())
         print("# seed %d: %d writes, %s" % (options.seed, sum(len(run.model.zxids) for run in runs), dict(seen)))
         t.eq(len(seen), 9, "every kind of step has occurred: %s" % seen)
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--seed", type=int, default=1)
-        parser.add_argument("--points", type=int, default=1000)
-    options, server_class = pandotest.arguments(__doc__, more)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("--at, diff and restore agree with the model", agree, options)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

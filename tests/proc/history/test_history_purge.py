@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pando history purge: the values leave every member's files, and their authors stay."""
 
 import contextlib
@@ -8,18 +7,17 @@ import os
 import pathlib
 import shutil
 import sqlite3
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import history_wire as hw  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import history_wire as hw
+import zkwire
+from command import PATIENCE, expect, pando
+from ensemble import Ensemble
+from pandotest import metric, wait_until
+
+pytestmark = pytest.mark.quick
 
 SUPER = ("--auth", "digest:super:test")
 SETTINGS = {"DigestAuthenticationProvider.superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU="}
@@ -80,7 +78,19 @@ def audit_line(server, **wanted):
     return wait_until(found, f"an audit line with {wanted}", PATIENCE)[0]
 
 
-def erases_values_and_keeps_authors(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS, start=False) as server:
+        key = pathlib.Path(server.folder, "audit.key")
+        key.touch(0o600)
+        key.write_text(os.urandom(32).hex(), encoding="ascii")
+        server.settings.update({"audit.enable": "true", "audit.keyFile": str(key),
+                                "audit.dir": os.path.join(server.folder, "audit")})
+        server.start()
+        yield server
+
+
+def test_erases_values_and_keeps_authors(t, server):
     expect(t, pando(server, "create", "/app"), 0)
     values, _ = leak(server, "/app/db")
     others, zxid = leak(server, "/app/dbx")
@@ -110,7 +120,7 @@ def erases_values_and_keeps_authors(t, server):
     expect(t, pando(server, "dump", "/"), 0)
 
 
-def a_move_from_a_purged_path_is_kept(t, server):
+def test_a_move_from_a_purged_path_is_kept(t, server):
     """Another client's move, which has no record."""
     with server.client() as client:
         at = client.call("multi", [("create", "/m", b""), ("create", "/m/old", b"v")]).zxid
@@ -123,7 +133,7 @@ def a_move_from_a_purged_path_is_kept(t, server):
         expect(t, pando(server, "restore", "--skip-conflicts", "--at", at, "/m"), NO_HISTORY, "1 write")
 
 
-def only_a_purge_writes_the_list(t, server):
+def test_only_a_purge_writes_the_list(t, server):
     with server.client() as client:
         t.eq(client.err("get", LIST), zkwire.NOAUTH, "reading it")
         client.must("auth", "digest", b"super:test")
@@ -133,7 +143,7 @@ def only_a_purge_writes_the_list(t, server):
              [zkwire.BADARGUMENTS] * 4, "bad paths")
 
 
-def a_replay_brings_nothing_back(t):
+def test_a_replay_brings_nothing_back(t):
     with t.server({**SETTINGS, "stateIntervalMs": 600000}) as server:
         with server.client() as client:
             t.eq(client.err("create", LIST), zkwire.NOAUTH, "a client cannot create the list")
@@ -147,7 +157,7 @@ def a_replay_brings_nothing_back(t):
         t.eq((traces(server, values), traces(server, others)), ((0, 0), (6, 6)), "only the others are recorded again")
 
 
-def pruned_and_thinned_values_go_too(t):
+def test_pruned_and_thinned_values_go_too(t):
     with t.server({**SETTINGS, "history.maxBytes": "4m"}) as server:
         values = [value for number in range(8) for value in leak(server, f"/n{number}", 60)[0]]
         t.ok(traces(server, values)[0] > 0, "some are there")
@@ -156,7 +166,7 @@ def pruned_and_thinned_values_go_too(t):
         expect(t, pando(server, "why", "/n7/key"), 0, "digest:ann")
 
 
-def a_member_that_missed_too_many(t):
+def test_a_member_that_missed_too_many(t):
     with t.server(SETTINGS) as server:
         values, _ = leak(server, "/a")
         t.eq(traces(server, values), (6, 6), "before")
@@ -176,7 +186,7 @@ def a_member_that_missed_too_many(t):
         t.eq(traces(server, values), (0, 0), "a purge that the list has dropped")
 
 
-def reaches_every_member(t):
+def test_reaches_every_member(t):
     settings = {**SETTINGS, "logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0,
                 "stateIntervalMs": 20}
     with Ensemble(t.server_class, settings=settings) as ensemble:
@@ -202,25 +212,3 @@ def reaches_every_member(t):
             for member in ensemble:
                 t.eq(traces(member, values), (0, 0), f"{path} at member {member.number}")
                 ensemble.wait_whole()
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    server = runner.server(SETTINGS, start=False)
-    with server:
-        key = pathlib.Path(server.folder, "audit.key")
-        key.touch(0o600)
-        key.write_text(os.urandom(32).hex(), encoding="ascii")
-        server.settings.update({"audit.enable": "true", "audit.keyFile": str(key),
-                                "audit.dir": os.path.join(server.folder, "audit")})
-        server.start()
-        for test in erases_values_and_keeps_authors, a_move_from_a_purged_path_is_kept, only_a_purge_writes_the_list:
-            runner.run(test.__name__.replace("_", " "), test, server)
-    for test in (a_replay_brings_nothing_back, pruned_and_thinned_values_go_too, a_member_that_missed_too_many,
-                 reaches_every_member):
-        runner.run(test.__name__.replace("_", " "), test)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,22 +1,19 @@
-#!/usr/bin/env python3
 """Undoing one author, and the authors that a dry run names, through the command and over HTTP. Random work of several
 authors is judged by a model that keeps every change in a list."""
 
 import collections
 import json
-import pathlib
 import random
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect, pando  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkwire import ADMIN, ALL, OPEN_ACL, READ  # noqa: E402
+import httpapi
+import zkwire
+from command import expect, pando
+from pandotest import wait_until
+from zkwire import ADMIN, ALL, OPEN_ACL, READ
+
+OPTIONS = {"seed": 1, "rounds": 100}
 
 USAGE, CHANGED, DENIED, NO_HISTORY = 2, 5, 7, 12
 SETTINGS = {"unsafeNoFsync": "yes", "znode.container.checkIntervalMs": 100, "maxSessionTimeout": 600000}
@@ -153,7 +150,13 @@ def one_round(t, server, rand, clients, root, seen):
     seen.update(step["action"] for step in steps)
 
 
-def agrees_with_the_model(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with httpapi.serve(t, {**SETTINGS, "extendedTypesEnabled": "true"}) as server:
+        yield server
+
+
+def test_agrees_with_the_model(t, server):
     rand, seen = random.Random(t.options.seed), collections.Counter()
     with logged_in(server, "ann") as ann, logged_in(server, "ann") as ann_too, logged_in(server, "anna") as anna:
         for i in range(t.options.rounds):
@@ -162,7 +165,7 @@ def agrees_with_the_model(t, server):
     t.ok(set(seen) >= WRITES | {"skip-changed", "keep-parent", "keep-ephemeral", "skip-ephemeral"}, "kinds of steps")
 
 
-def as_a_user_sees_it(t, server):
+def test_as_a_user_sees_it(t, server):
     with logged_in(server, "ann") as ann, logged_in(server, "bob") as bob:
         bob.must("create", "/app")
         bob.must("create_container", "/app/jobs", b"kept", OPEN_ACL, zkwire.CONTAINER)
@@ -185,7 +188,7 @@ def as_a_user_sees_it(t, server):
         t.eq([bob.must("get", "/app/" + name)[0] for name in ("db", "rate")], [b"bad", b"later"], "the undo's undo")
 
 
-def beside_a_busy_writer(t, server):
+def test_beside_a_busy_writer(t, server):
     with logged_in(server, "ann") as ann, server.client() as other:
         at = other.call("multi", [("create", "/busy"), ("create", "/busy/beat"), ("create", "/busy/db", b"old")]).zxid
         outcomes = []
@@ -206,7 +209,7 @@ def beside_a_busy_writer(t, server):
         t.eq((outcomes, sorted(other.must("children", "/busy"))), ([0, 200, "end"], ["beat", "db"]), "both undos")
 
 
-def refuses_to_guess(t, server):
+def test_refuses_to_guess(t, server):
     def refused(path, status, says, code):
         expect(t, pando(server, "restore", "--at", at, "--by", "digest:ann", path), status, says,
                "nothing was restored")
@@ -229,7 +232,7 @@ def refuses_to_guess(t, server):
     t.eq([server.api.get("/nodes/" + name)["data"] for name in ("shut", "open")], ["new", "unseen"], "not written")
 
 
-def leaves_what_was_excluded(t, server):
+def test_leaves_what_was_excluded(t, server):
     restart(server, {"history.exclude": "/x/out"})
     ann = server.api.as_caller("ann:secret")
     at = server.api.put("/nodes/x/out?parents", b"old").index
@@ -247,19 +250,3 @@ def restart(server, settings):
     server.settings.update(settings)
     server.start()
     server.api.wait_ready()
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--seed", type=int, default=1)
-        parser.add_argument("--rounds", type=int, default=100)
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    with httpapi.serve(t, {**SETTINGS, "extendedTypesEnabled": "true"}) as server:
-        for case in (agrees_with_the_model, as_a_user_sees_it, beside_a_busy_writer, refuses_to_guess,
-                     leaves_what_was_excluded):
-            t.run(case.__name__.replace("_", " "), case, server)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """No way to the past shows what its caller could not read then, or may not read now."""
 
 import base64
@@ -6,15 +5,15 @@ import contextlib
 import hashlib
 import pathlib
 import sqlite3
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
-from zkwire import ADMIN, ALL, OPEN_ACL, READ, WRITE  # noqa: E402
+import httpapi
+import pandotest
+from command import expect, pando
+from zkwire import ADMIN, ALL, OPEN_ACL, READ, WRITE
+
+pytestmark = pytest.mark.quick
 
 ROOT, ANN, BOB = "root:secret", "ann:secret", "bob:secret"
 
@@ -45,7 +44,13 @@ def lacks(t, text, word, what):
     t.ok(word not in text, f"{what} shows {word}: {text[-600:]}")
 
 
-def restore_opens_no_secret(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest(ROOT)}) as server:
+        yield server
+
+
+def test_restore_opens_no_secret(t, server):
     ann = client(server, ANN)
     # Atomic or not, and whether or not the present ACL lets its owner write.
     for path, perms, children in ("/atomic", ALL, 0), ("/read-only", READ | ADMIN, 0), ("/split", ALL, 3):
@@ -64,7 +69,7 @@ def restore_opens_no_secret(t, server):
         lacks(t, run(server, None, "log", "-v", path)[1], "SECRET", path)
 
 
-def restore_between_two_owners(t, server):
+def test_restore_between_two_owners(t, server):
     both = client(server, ANN)
     both.must("auth", "digest", BOB.encode())
     zxid = both.call("create", "/owners", b"FOR-ANN", only(ANN)).zxid
@@ -80,7 +85,7 @@ def replayed(api, path, zxid):
         return list(iter(stream.next, ("ready", path)))
 
 
-def events_name_no_child_of_a_closed_parent(t, server):
+def test_events_name_no_child_of_a_closed_parent(t, server):
     ann = client(server, ANN)
     zxid = ann.call("create", "/e").zxid
     ann.must("create", "/e/closed", b"", only(ANN))
@@ -108,7 +113,7 @@ def records(server, credential, root):
         *(("get", f"{root}/history/{name}") for name in names), ("log", "-rv", root + "/history")))
 
 
-def configuration_records_follow_their_layers(t, server):
+def test_configuration_records_follow_their_layers(t, server):
     def config(credential, *words):
         return run(server, credential, "config", *words, "--root", "/c")
 
@@ -136,7 +141,7 @@ def configuration_records_follow_their_layers(t, server):
     t.ok("SECRET-4" in records(server, BOB, "/c"), "a writer reads its own record")
 
 
-def a_password_without_a_name_is_shown_nowhere(t, server):
+def test_a_password_without_a_name_is_shown_nowhere(t, server):
     c = client(server, "hunter2")
     c.must("auth", "digest", ANN.encode())
     c.must("create", "/typed", b"", [(ALL, "auth", ""), (READ, "world", "anyone")])
@@ -156,7 +161,7 @@ def a_password_without_a_name_is_shown_nowhere(t, server):
         lacks(t, text, "hunter2", what)
 
 
-def records_of_release_0_2(t, server):
+def test_records_of_release_0_2(t, server):
     ann = client(server, ANN)
     ann.must("create", "/old", b"public")
     ann.must("set_acl", "/old", only(ANN))
@@ -176,17 +181,3 @@ def records_of_release_0_2(t, server):
         expect(t, run(server, ROOT, "log", "-v", "/old"), 0, "SECRET", "digest:ann")
         t.eq(server.terminate(), 0, "exit status")
     server.start()
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest(ROOT)}) as server:
-        for case in (restore_opens_no_secret, restore_between_two_owners, events_name_no_child_of_a_closed_parent,
-                     configuration_records_follow_their_layers, a_password_without_a_name_is_shown_nowhere,
-                     records_of_release_0_2):
-            t.run(case.__name__, case, server)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 """pando undo: which changes it takes for the last changeset, its patterns, and its question. And hard cases of why."""
 
 import base64
 import json
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from interloper import Interloper  # noqa: E402
+import command
+import pandotest
+import web
+import zkwire
+from interloper import Interloper
 
 FAILED, USAGE, NO_NODE, CHANGED = 1, 2, 3, 5
 
@@ -22,7 +18,33 @@ def steps(tool, *words):
     return sorted((step["action"], step["path"]) for step in tool.json("undo", *words)["steps"])
 
 
-def a_large_delete(t, tool, client):
+@pytest.fixture(scope="module")
+def port():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def server(t, port):
+    settings = {"unsafeNoFsync": "yes", "maxSessionTimeout": 600000, "etcdAddress": port.address,
+                "enforceQuota": "true"}
+    with t.server(settings) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server, port):
+    with server.client(timeout=600000) as client:
+        server.etcd = port
+        pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
+        yield client
+
+
+@pytest.fixture
+def tool(t, server):
+    return command.Tool(t, server)
+
+
+def test_a_large_delete(t, tool, client):
     client.must("create", "/big", b"top")
     for first in range(0, 11000, 1000):
         client.must("multi", [("create", "/big/%d" % i, b"%d" % i) for i in range(first, first + 1000)])
@@ -33,7 +55,7 @@ def a_large_delete(t, tool, client):
     t.eq((tool.must("count", "/big"), tool.must("get", "/big/10999")), ("11000\n", "10999"), "all are back")
 
 
-def the_bounds_of_a_changeset(t, tool, client):
+def test_the_bounds_of_a_changeset(t, tool, client):
     for path in ("/app", "/app/a", "/app/b", "/app/c"):
         client.must("create", path, b"0")
     client.must("multi", [("set", "/app/a", b"1"), ("set", "/app/c", b"1")])
@@ -48,7 +70,7 @@ def the_bounds_of_a_changeset(t, tool, client):
     tool.fails(USAGE, "/zookeeper", "undo", "/zookeeper/quota")
 
 
-def a_namespace(t, tool, client):
+def test_a_namespace(t, tool, client):
     def call(verb, **fields):
         body = json.dumps({name: base64.b64encode(text.encode()).decode() for name, text in fields.items()})
         t.eq(tool.server.etcd.request("POST", "/v3/kv/" + verb, None, body).status, 200, verb)
@@ -67,14 +89,14 @@ def a_namespace(t, tool, client):
     tool.fails(NO_NODE, "no such node", "get", "/etcd/registry/pods/shopping/a=")
 
 
-def many_matches(t, tool, client):
+def test_many_matches(t, tool, client):
     paths = ["/many/%s%d" % (letter, i) for letter in "ab" for i in range(250)]
     client.must("multi", [("create", path, b"") for path in ["/many"] + paths])
     client.must("multi", [("delete", path) for path in paths])
     t.eq(steps(tool, "-y", "/many/a*"), sorted(("create", path) for path in paths[:250]), "only those that match")
 
 
-def half_of_a_move(t, tool, client):
+def test_half_of_a_move(t, tool, client):
     tool.must("create", "-p", "/m/a/x", "v")
     tool.must("quota", "set", "-N", "20", "/m/a")
     command.expect(t, command.pando("-s", tool.server.hosts, "mv", "-f", "/m/a", "/m/b"), 0, "quota")
@@ -89,7 +111,7 @@ def half_of_a_move(t, tool, client):
     t.ok(b"/etcd/old=" in tool.fails(USAGE, "would delete nodes", "undo", "-y", "/etcd/new"), "the other half")
 
 
-def half_of_a_resumed_move(t, tool, client):
+def test_half_of_a_resumed_move(t, tool, client):
     """The first run makes the whole copy, and the second only deletes."""
     paths = ["/r/a/%01000d" % i for i in range(150)]
     client.must("multi", [("create", path, b"v") for path in ["/r", "/r/a", *paths, *(path + "/x" for path in paths)]])
@@ -102,14 +124,14 @@ def half_of_a_resumed_move(t, tool, client):
     t.eq((client.must("children", "/r"), tool.must("count", "/r/a")), (["a"], "300\n"), "as before")
 
 
-def names_that_look_like_patterns(t, tool, client):
+def test_names_that_look_like_patterns(t, tool, client):
     client.must("multi", [("create", path, b"") for path in ("/odd", "/odd/a[1]", "/odd/a1")])
     t.eq(steps(tool, "-n", "/odd/a[1]"), [("delete", "/odd/a[1]")], "an existing name is no pattern")
     t.eq(steps(tool, "-n", "/odd/a[12]"), [("delete", "/odd/a1")], "another is")
     t.ok(b"/typo matches no node" in tool.run("undo", "-n", "/odd", "/typo")[2], "a mistyped path among others")
 
 
-def the_rest_of_an_undo(t, tool, client):
+def test_the_rest_of_an_undo(t, tool, client):
     client.must("create", "/rest")
     for i in range(4):
         client.must("create", "/rest/%d" % i, b"x" * 600000)
@@ -122,7 +144,7 @@ def the_rest_of_an_undo(t, tool, client):
     t.eq(sorted(client.must("children", "/rest")), ["0", "1", "2", "3", "colleague"], "others' writes stay")
 
 
-def the_question(t, tool, client):
+def test_the_question(t, tool, client):
     tool.must("create", "/asked", "old")
     tool.must("set", "/asked", "new")
     command.expect(t, tool.answering("n", "undo", "/asked"), FAILED, "set      /asked", "not confirmed")
@@ -133,7 +155,7 @@ def the_question(t, tool, client):
     t.eq(tool.must("get", "/asked"), "new", "after yes")
 
 
-def why_after_many_requeues(t, tool, client):
+def test_why_after_many_requeues(t, tool, client):
     def join(number, name):
         return "create", "/vote/x-lock-%010d" % number, name, zkwire.OPEN_ACL, zkwire.EPHEMERAL
     client.must("multi", [("create", "/vote", b""), join(0, b"ann"), join(1, b"bob")])
@@ -149,28 +171,9 @@ def why_after_many_requeues(t, tool, client):
     t.ok("carol" in tenures[0]["revoked"]["text"] and "carol" in tool.must("why", "/vote"), "who revoked it")
 
 
-def why_after_two_lives_in_one_transaction(t, tool, client):
+def test_why_after_two_lives_in_one_transaction(t, tool, client):
     again = [("set", "/twice", b"x"), ("delete", "/twice"), ("create", "/twice", b"")]
     for operations in (again[2:] + again, again):
         client.must("multi", operations)
         story = tool.json("why", "/twice")
         t.ok(story["changed"] is None and story["deletedBefore"] is not None, story)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    port = web.Port()
-    settings = {"unsafeNoFsync": "yes", "maxSessionTimeout": 600000, "etcdAddress": port.address,
-                "enforceQuota": "true"}
-    with t.server(settings) as server, server.client(timeout=600000) as client:
-        server.etcd = port
-        pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
-        for case in (a_large_delete, the_bounds_of_a_changeset, a_namespace, many_matches, half_of_a_move,
-                     half_of_a_resumed_move, names_that_look_like_patterns, the_rest_of_an_undo, the_question,
-                     why_after_many_requeues, why_after_two_lives_in_one_transaction):
-            t.run(case.__name__.replace("_", " "), case, command.Tool(t, server), client)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

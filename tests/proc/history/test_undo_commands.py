@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs each writing command of undo_commands.txt on one of two equal servers, and undoes it. Either that is refused and
 changes nothing, or no client can tell the two apart, but for the exceptions in pando-history(1)."""
 
@@ -9,19 +8,26 @@ import pathlib
 import random
 import re
 import subprocess
-import sys
+
+import pytest
+
+import consul_cluster
+import pandotest
+import roles
+import web
+import zkwire
+from command import PATIENCE, TOOL, environment, expect, pando
+from consul_cluster import b64
+from variants import Variant
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(HERE.parents[1] / "lib/python"))
 
-import consul_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
-from consul_cluster import b64  # noqa: E402
+OPTIONS = {"full": False}  # with nearly full trees, and also without a writer
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("full", pytest.mark.long, full=True),
+]
 
 USAGE, CONFLICT = 2, 5
 TOKEN = "4c1d6a0e-7b52-4f39-9e83-25d0c7a1b6f4"
@@ -194,7 +200,43 @@ def interfere(t, world, command, before, after):
             return
 
 
-def undone(t, world, twin, line, is_busy):
+@pytest.fixture(scope="module")
+def worlds(t):
+    @contextlib.contextmanager
+    def make():
+        with contextlib.ExitStack() as stack:
+            worlds = World(t, stack), World(t, stack)
+            for world in worlds * 5:
+                world.work()
+            yield worlds
+
+    with pandotest.Shared(t, make) as shared:
+        yield shared
+
+
+@pytest.fixture
+def world(worlds):
+    return worlds.get()[0]
+
+
+@pytest.fixture
+def twin(worlds):
+    return worlds.get()[1]
+
+
+def test_no_command_is_left_out(t):
+    table = read_table()
+    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
+    t.ok({"ls", "user passwd"} < set(names), f"the command table: {names}")
+    used = re.findall(rf"pando ({'|'.join(sorted(names, key=len, reverse=True))})\b", str(table))
+    t.eq(sorted(set(names) - {*used, *", ".join(table["not run"]).split(", ")}), [],
+         "commands without a place in tests/proc/history/undo_commands.txt")
+
+
+@pytest.mark.parametrize_by("line, is_busy", lambda options: {
+    line + " beside a writer" * is_busy: (line, is_busy)
+    for is_busy in ((False, True) if options.full else (True,)) for line in read_table()["undone"]})
+def test_undone(t, world, twin, line, is_busy):
     before = world.read()
     command = run(t, world, line)
     after = world.read()
@@ -213,55 +255,21 @@ def undone(t, world, twin, line, is_busy):
     compare(t, world, twin)
 
 
-def reversed_by_advice(t, world, twin, line):
+@pytest.mark.parametrize("line", read_table()["refused with the commands that reverse it"])
+def test_reversed_by_advice(t, world, twin, line):
     for advice in re.findall(r"^  (pando .*)", refuse(t, world, run(t, world, line), USAGE), re.M):
         secret = TOKEN if "token" in advice else "password"
         expect(t, world.sh(f"echo {secret} | " + advice.replace("pando undo", "pando undo -y")), 0)
     compare(t, world, twin, PROBES + "\n" + LOGINS * bool(re.search("user|token|team", line)))
 
 
-def refused(t, world, _, line):
+@pytest.mark.parametrize("line", read_table()["refused"])
+def test_refused(t, world, line):
     refuse(t, world, run(t, world, line), USAGE)
 
 
-def unlisted(t, world, _, line):
+@pytest.mark.parametrize("line", read_table()["unlisted"])
+def test_unlisted(t, world, line):
     earlier = world.newest_id()
     world.sh(line)
     t.eq(world.newest_id(), earlier, "the newest id")
-
-
-def no_command_is_left_out(t, table):
-    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
-    t.ok({"ls", "user passwd"} < set(names), f"the command table: {names}")
-    used = re.findall(rf"pando ({'|'.join(sorted(names, key=len, reverse=True))})\b", str(table))
-    t.eq(sorted(set(names) - {*used, *", ".join(table["not run"]).split(", ")}), [],
-         "commands without a place in tests/proc/history/undo_commands.txt")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--full", action="store_true", help="with nearly full trees, and also without a writer")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    table = read_table()
-    t.run("no command is left out", no_command_is_left_out, table)
-    cases = [(line + " beside a writer" * is_busy, undone, line, is_busy)
-             for is_busy in ((False, True) if t.options.full else (True,)) for line in table["undone"]]
-    for section, case in (("refused with the commands that reverse it", reversed_by_advice), ("refused", refused),
-                          ("unlisted", unlisted)):
-        cases += [(line, case, line) for line in table[section]]
-    cases = [case for case in cases if (t.options.only or "") in case[0]]
-    # They share two servers until one fails.
-    while cases:
-        failed = t.failed_tests
-        with contextlib.ExitStack() as stack:
-            worlds = World(t, stack), World(t, stack)
-            for world in worlds * 5:
-                world.work()
-            while cases and t.failed_tests == failed:
-                name, case, *rest = cases.pop(0)
-                t.run(name, case, *worlds, *rest)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

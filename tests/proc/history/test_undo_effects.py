@@ -1,25 +1,23 @@
-#!/usr/bin/env python3
 """What applications find after an undo or a restore: their configuration, their locks, and the events of their keys."""
 
 import json
-import pathlib
 import queue
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL, Tool, environment  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from etcd_keys import Keys  # noqa: E402
-from interloper import Interloper  # noqa: E402
+import consul_cluster
+import httpapi
+import pandotest
+import roles
+import web
+import zkwire
+from command import TOOL, Tool, environment
+from consul_cluster import b64
+from etcd_keys import Keys
+from interloper import Interloper
+
+pytestmark = pytest.mark.needs("etcd")
 
 USAGE = 2
 AS_ROOT = "--auth", roles.ROOT
@@ -41,7 +39,28 @@ def config(tool, root, *words):
     return tool.must("config", *words, "--root", root)
 
 
-def a_rollback_after_an_undo(t, tool, client):
+@pytest.fixture
+def server(t):
+    gateway, consul = web.Port(), consul_cluster.Client()
+    with httpapi.serve(t, {**roles.SETTINGS, "unsafeNoFsync": "yes", "etcdAddress": gateway.address,
+                           "consulAddress": consul.address}) as server:
+        server.gateway, server.consul = gateway, consul
+        pandotest.wait_until(lambda: consul.serves() and gateway.status("/health") == 200, "the start")
+        yield server
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+@pytest.fixture
+def client(server):
+    with server.client(timeout=600000) as client:
+        yield client
+
+
+def test_a_rollback_after_an_undo(t, tool, client):
     ways = {"/by-id": lambda root, at: tool.must("undo", "-y", newest(tool, root)),
             "/by-layer": lambda root, at: tool.must("undo", "-y", root + "/layers/mail"),
             "/since": lambda root, at: tool.must("undo", "-y", "--since", at, root),
@@ -59,7 +78,7 @@ def a_rollback_after_an_undo(t, tool, client):
     t.eq(len(client.must("children", "/by-http/history")), 1, "a restore of the whole root adds no record")
 
 
-def the_records_of_undos(t, tool, client):
+def test_the_records_of_undos(t, tool, client):
     config(tool, "/records", "set", "mail", "port=25")
     tool.must("acl", "set", "/records/layers/mail", "ip:127.0.0.1:cdrwa")
     config(tool, "/records", "set", "mail", "port=666")
@@ -73,7 +92,7 @@ def the_records_of_undos(t, tool, client):
     t.eq(client.must("get_acl", "/records/history/change-0000000004")[0], [(zkwire.ALL, "ip", "127.0.0.1")], "its ACL")
 
 
-def locks_after_a_closed_keyspace(t, tool, client):
+def test_locks_after_a_closed_keyspace(t, tool, client):
     consul = tool.server.consul
     for lease, close in enumerate((("keyspace", "close", "--acl", "ip:10.0.0.1:cdrwa"), ("acl", "set", "-R")), 1):
         etcd(tool, "lease/grant", ID=lease, TTL=600)
@@ -90,7 +109,7 @@ def locks_after_a_closed_keyspace(t, tool, client):
              and consul.put("lock", release=other), "Consul's lock")
 
 
-def life_goes_on_in_a_closed_keyspace(t, tool, client):
+def test_life_goes_on_in_a_closed_keyspace(t, tool, client):
     etcd(tool, "lease/grant", ID=20, TTL=600)
     etcd(tool, "lock/lock", name=b64(b"/gone"), lease=20)
     session = tool.server.consul.session()
@@ -107,7 +126,7 @@ def life_goes_on_in_a_closed_keyspace(t, tool, client):
           for one in results], [(False, [("keep-acl", "/etcd/secret=")]), (True, [])], "what is left")
 
 
-def the_acl_of_an_ephemeral_node(t, tool, client):
+def test_the_acl_of_an_ephemeral_node(t, tool, client):
     client.must("create", "/members")
     client.must("create", "/members/a", b"v", flags=zkwire.EPHEMERAL)
     tool.must(*AS_ROOT, "acl", "set", "-R", "/members", "ip:10.0.0.1:cdrwa")
@@ -115,7 +134,7 @@ def the_acl_of_an_ephemeral_node(t, tool, client):
     t.eq(client.err("get", "/members/a"), 0, "it can be read again")
 
 
-def what_is_not_listed_is_left_alone(t, tool, client):
+def test_what_is_not_listed_is_left_alone(t, tool, client):
     client.must("create", "/cron", b"right")
     etcd(tool, "lease/grant", ID=30, TTL=600)
     etcd(tool, "kv/put", key=b64(b"/beat"), value=b64(b"1"), lease=30)
@@ -136,7 +155,7 @@ def what_is_not_listed_is_left_alone(t, tool, client):
     t.eq(client.err("get", "/cron/job.last-run"), 0, "a record that a person has deleted comes back")
 
 
-def an_interrupted_undo_is_repeated(t, tool, client):
+def test_an_interrupted_undo_is_repeated(t, tool, client):
     def kill():
         undos.get().kill()
         raise ConnectionResetError  # after the trial and one transaction
@@ -157,7 +176,7 @@ def an_interrupted_undo_is_repeated(t, tool, client):
     t.eq(len(client.must("children", "/big")), 8, "the id finishes it")
 
 
-def a_key_that_was_created_again(t, tool, client):
+def test_a_key_that_was_created_again(t, tool, client):
     keys = Keys(tool.server)
     keys.put_all({b"/objects/a": b"old", b"/objects/b": b"old"})
     at = now(client)
@@ -172,21 +191,3 @@ def a_key_that_was_created_again(t, tool, client):
     tool.must("delete", "/etcd/objects/b")
     tool.must("undo", "-y", newest(tool, "/etcd"))
     t.eq([step["action"] for step in tool.json("undo", "-y", mistake)["steps"]], ["set"], "a key that has come back")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (a_rollback_after_an_undo, the_records_of_undos, locks_after_a_closed_keyspace,
-                 life_goes_on_in_a_closed_keyspace, the_acl_of_an_ephemeral_node, what_is_not_listed_is_left_alone,
-                 an_interrupted_undo_is_repeated, a_key_that_was_created_again):
-        gateway, consul = web.Port(), consul_cluster.Client()
-        with httpapi.serve(t, {**roles.SETTINGS, "unsafeNoFsync": "yes", "etcdAddress": gateway.address,
-                               "consulAddress": consul.address}) as server, server.client(timeout=600000) as client:
-            server.gateway, server.consul = gateway, consul
-            pandotest.wait_until(lambda s=server: s.consul.serves() and s.gateway.status("/health") == 200, "the start")
-            t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

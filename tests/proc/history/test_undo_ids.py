@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Recorded commands, their undo by id, and what commands check before they write."""
 
 import json
@@ -8,19 +7,18 @@ import random
 import re
 import struct
 import subprocess
-import sys
 import tempfile
 from unittest import mock
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL, Tool, environment, expect, pando  # noqa: E402
-from interloper import Interloper  # noqa: E402
+import built
+import consul_cluster
+import httpapi
+import pandotest
+import zkwire
+from command import TOOL, Tool, environment, expect, pando
+from interloper import Interloper
 
 FAILED, USAGE, NO_NODE, CONFLICT, NOT_ALLOWED = 1, 2, 3, 5, 7
 COMMAND, BAD_ARGUMENTS = 1084, -8
@@ -36,7 +34,41 @@ def fill(client, top, count, size=1):
         client.must("create", "%s/%d" % (top, i), random.Random(i).randbytes(size))
 
 
-def beside_a_producer(t, tool, client):
+@pytest.fixture(scope="module")
+def consul():
+    return consul_cluster.Client()
+
+
+@pytest.fixture(scope="module")
+def server(t, consul):
+    with httpapi.serve(t, {"unsafeNoFsync": "yes", "consulAddress": consul.address, "history.exclude": "/excluded",
+                           "znode.container.checkIntervalMs": 100, "enforceQuota": "true"}) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server, consul):
+    with server.client(timeout=600000) as client:
+        server.consul = consul
+        consul_cluster.wait_serving([server])
+        yield client
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_a_restore_of_a_move_from_an_excluded_path(t, tool, client):
+    tool.must("create", "-p", "/excluded/y")
+    at = str(client.call("set", "/excluded/y", b"v").zxid)
+    tool.must("mv", "/excluded/y", "/only")
+    tool.fails(CONFLICT, "moved", "restore", "--force", "--at", at, "/")
+    t.ok("moved" in tool.server.api.post("/history/restore/?force&at=" + at)["error"]["message"], "over HTTP")
+    t.eq(tool.must("get", "/only"), "v", "the only copy")
+
+
+def test_beside_a_producer(t, tool, client):
     fill(client, "/app", 0)
     client.must("create", "/app/rate", b"5")
     tool.must("set", "/app/rate", "5000")
@@ -54,7 +86,7 @@ def beside_a_producer(t, tool, client):
     tool.must("--auth", "digest:app:secret", "undo", "-y", "/app")
 
 
-def lines_of_a_shell(t, tool, client):
+def test_lines_of_a_shell(t, tool, client):
     fill(client, "/sh", 3)
     tool.must("shell", data=b"delete /sh/0\nset /sh/1 good\nset /sh/2 good\n")
     offered, = [changeset["command"] for changeset in tool.json("undo", "-n", "/sh")["earlierActs"]
@@ -64,7 +96,7 @@ def lines_of_a_shell(t, tool, client):
          ["3\n", "good", "good"], "the offered command can be pasted, and reverses one line")
 
 
-def conflicts(t, tool, client):
+def test_conflicts(t, tool, client):
     fill(client, "/c", 1)
     tool.must("cp", "-r", "/c", "/c2")
     copy = changesets(tool, "/c2")[0]["id"]
@@ -81,7 +113,7 @@ def conflicts(t, tool, client):
         tool.fails(status, wrong, "undo", "-y", wrong)
 
 
-def an_emptied_container(t, tool, client):
+def test_an_emptied_container(t, tool, client):
     client.must("create_container", "/box", b"", zkwire.OPEN_ACL, zkwire.CONTAINER)
     client.must("create", "/box/x", b"v")
     tool.must("delete", "/box/x")
@@ -90,7 +122,7 @@ def an_emptied_container(t, tool, client):
     t.eq(tool.must("get", "/box/x"), "v", "it comes back with its child")
 
 
-def without_a_record(t, tool, client):
+def test_without_a_record(t, tool, client):
     fill(client, "/zk", 3)
     tool.fails(USAGE, "no command is recorded", "undo", "-y", "/zk")
     with tool.server.client() as other:
@@ -108,7 +140,7 @@ def without_a_record(t, tool, client):
     t.eq([tool.must("get", "/consul/%s/db" % name) for name in ("app", "app2")], ["v", "v"], "the whole transaction")
 
 
-def a_record_is_its_authors(t, tool, client):
+def test_a_record_is_its_authors(t, tool, client):
     def announce(other, zxid, nonce, verb):
         return other.call_raw(COMMAND, struct.pack(">qIIi", zxid, nonce, 0, len(verb)) + verb).err
 
@@ -123,7 +155,7 @@ def a_record_is_its_authors(t, tool, client):
     t.eq([step["path"] for step in tool.json("undo", "-n", hers)["steps"]], ["/own/0"], "the undo")
 
 
-def a_source_out_of_sight(t, tool, client):
+def test_a_source_out_of_sight(t, tool, client):
     ann = "--auth", "digest:ann:secret"
     tool.must(*ann, "create", "/private", "", "auth::cdrwa")
     for source, target in ("/private/x", "/public"), ("/excluded/x", "/included"):
@@ -136,16 +168,26 @@ def a_source_out_of_sight(t, tool, client):
         t.eq(tool.server.api.post("/history/undo/?id=" + move["id"]).status // 100, 4, "over HTTP")
 
 
-def a_restore_of_a_move_from_an_excluded_path(t, tool, client):
-    tool.must("create", "-p", "/excluded/y")
-    at = str(client.call("set", "/excluded/y", b"v").zxid)
-    tool.must("mv", "/excluded/y", "/only")
-    tool.fails(CONFLICT, "moved", "restore", "--force", "--at", at, "/")
-    t.ok("moved" in tool.server.api.post("/history/restore/?force&at=" + at)["error"]["message"], "over HTTP")
-    t.eq(tool.must("get", "/only"), "v", "the only copy")
+def test_a_resumed_load(t, tool, client):
+    fill(client, "/l", 5)
+    pathlib.Path(tool.server.folder, "dump").write_text(tool.must("dump", "/l"))
+    tool.must("quota", "set", "-N", "3", "/l")
+    tool.must("delete", "-r", "/l")
+    t.ok(tool.run("load", "dump")[0] != 0, "the first run stops")
+    tool.must("quota", "delete", "/l")
+    t.eq(tool.run("load", "--resume", "dump")[0], 0, "the second")
+    t.eq(changesets(tool, "/l")[0]["created"], 6, "both are one command")
 
 
-def half_of_a_move(t, tool, client):
+def test_a_copy_beside_a_writer(t, tool, client):
+    fill(client, "/busy", 2)
+    for words, status in (("cp", "-r", "/busy", "/copy"), 0), (("mv", "/busy", "/gone"), CONFLICT):
+        with Interloper(tool.server, lambda: client.must("set", "/busy", b"later")) as link:
+            expect(t, pando(link, *words), status)
+    t.eq(tool.must("get", "/copy"), "top", "the copy is of one moment")
+
+
+def test_half_of_a_move(t, tool, client):
     fill(client, "/old", 2)
     tool.must("mv", "/old", "/new")
     move = changesets(tool, "/new")[0]["id"]
@@ -153,7 +195,7 @@ def half_of_a_move(t, tool, client):
     t.eq(tool.json("undo", "-n", move, "/old", "/new")["writes"], 6, "both paths")
 
 
-def a_move_whose_source_is_taken(t, tool, client):
+def test_a_move_whose_source_is_taken(t, tool, client):
     fill(client, "/taken", 2)
     tool.must("mv", "/taken", "/away")
     move = changesets(tool, "/away")[0]["id"]
@@ -164,14 +206,14 @@ def a_move_whose_source_is_taken(t, tool, client):
     t.eq([tool.must("count", path) for path in ("/taken", "/away")], ["2\n", "2\n"], "after the remedy")
 
 
-def a_move_out_of_a_keyspace(t, tool, client):
+def test_a_move_out_of_a_keyspace(t, tool, client):
     tool.server.consul.put("out/deep/k", b"v")
     tool.must("mv", "/consul/out", "/out")
     tool.must("undo", "-y", "/out")
     t.eq(tool.must("get", "/consul/out/deep/k"), "v", "the key")
 
 
-def a_resumed_copy(t, tool, client):
+def test_a_resumed_copy(t, tool, client):
     fill(client, "/right", 300)
     client.must("multi", [("create", "/wrong", b"top"), ("create", "/wrong/0", b"other")])
     with Interloper(tool.server, lambda: client.must("set", "/right/1", b"later")) as link:
@@ -185,35 +227,7 @@ def a_resumed_copy(t, tool, client):
     t.eq(len(changesets(tool, "/resumed")), 1, "both runs are one command")
 
 
-def a_resumed_load(t, tool, client):
-    fill(client, "/l", 5)
-    pathlib.Path(tool.server.folder, "dump").write_text(tool.must("dump", "/l"))
-    tool.must("quota", "set", "-N", "3", "/l")
-    tool.must("delete", "-r", "/l")
-    t.ok(tool.run("load", "dump")[0] != 0, "the first run stops")
-    tool.must("quota", "delete", "/l")
-    t.eq(tool.run("load", "--resume", "dump")[0], 0, "the second")
-    t.eq(changesets(tool, "/l")[0]["created"], 6, "both are one command")
-
-
-def a_large_move(t, tool, client):
-    fill(client, "/large", 400, 100000)
-    before = tool.must("get", "/large/399")
-    tool.must("mv", "--split", "/large", "/moved")
-    t.eq([tool.json("why", path)["movedTo"] for path in ("/large", "/large/7")], ["/moved", "/moved/7"], "why")
-    expect(t, pando(tool.server, "undo", "-y", "/moved"), 0, "undone with 802 writes")
-    t.ok(tool.must("get", "/large/399") == before, "a value")
-
-
-def a_copy_beside_a_writer(t, tool, client):
-    fill(client, "/busy", 2)
-    for words, status in (("cp", "-r", "/busy", "/copy"), 0), (("mv", "/busy", "/gone"), CONFLICT):
-        with Interloper(tool.server, lambda: client.must("set", "/busy", b"later")) as link:
-            expect(t, pando(link, *words), status)
-    t.eq(tool.must("get", "/copy"), "top", "the copy is of one moment")
-
-
-def checks_before_writing(t, tool, client):
+def test_checks_before_writing(t, tool, client):
     fill(client, "/db", 0)
     tool.fails(0, "soft limit", "quota", "set", "-n", "9", "/db")
     for path in "/zookeeper", "/zookeeper/quota":
@@ -227,10 +241,19 @@ def checks_before_writing(t, tool, client):
     t.eq(client.must("children", "/db"), ["new"], "after no")
 
 
-def a_small_or_stuck_history(t):
+def test_a_large_move(t, tool, client):
+    fill(client, "/large", 400, 100000)
+    before = tool.must("get", "/large/399")
+    tool.must("mv", "--split", "/large", "/moved")
+    t.eq([tool.json("why", path)["movedTo"] for path in ("/large", "/large/7")], ["/moved", "/moved/7"], "why")
+    expect(t, pando(tool.server, "undo", "-y", "/moved"), 0, "undone with 802 writes")
+    t.ok(tool.must("get", "/large/399") == before, "a value")
+
+
+def test_a_small_or_stuck_history(t):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         faults = pathlib.Path(folder, "faults")
-        with mock.patch.dict(os.environ, LD_PRELOAD=t.options.module, PANDO_FAULTS=str(faults),
+        with mock.patch.dict(os.environ, LD_PRELOAD=built.FAULTY_DISK, PANDO_FAULTS=str(faults),
                              ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"):
             server = t.server({"unsafeNoFsync": "yes", "history.maxBytes": 8 << 20})
         with server, server.client(timeout=600000) as client:
@@ -242,27 +265,3 @@ def a_small_or_stuck_history(t):
                 expect(t, pando(server, "mv", "--split", "/a", "/b"), 0, "41 nodes moved")
             finally:
                 faults.unlink()
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--module", default=os.environ.get("PANDO_FAULTY_DISK"), help="the built faulty_disk.so")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    consul = consul_cluster.Client()
-    with httpapi.serve(t, {"unsafeNoFsync": "yes", "consulAddress": consul.address, "history.exclude": "/excluded",
-                           "znode.container.checkIntervalMs": 100, "enforceQuota": "true"}) as server, \
-            server.client(timeout=600000) as client:
-        server.consul = consul
-        consul_cluster.wait_serving([server])
-        for case in (a_restore_of_a_move_from_an_excluded_path,  # first, while all of / is readable
-                     beside_a_producer, lines_of_a_shell, conflicts, an_emptied_container, without_a_record,
-                     a_record_is_its_authors, a_source_out_of_sight, a_resumed_load, a_copy_beside_a_writer,
-                     half_of_a_move, a_move_whose_source_is_taken, a_move_out_of_a_keyspace, a_resumed_copy,
-                     checks_before_writing, a_large_move):
-            t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
-    t.run("a small or stuck history", a_small_or_stuck_history)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,22 +1,20 @@
-#!/usr/bin/env python3
 """undo, restore and mv beside an application: recreated parents, versions, and the sessions that lost nodes."""
 
 import base64
 import json
-import pathlib
 import re
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import httpapi  # noqa: E402
-import key_commands  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-import web  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
-from zkwire import ADMIN, ALL, CONTAINER, EPHEMERAL, OPEN_ACL  # noqa: E402
+import httpapi
+import key_commands
+import pandotest
+import roles
+import web
+from command import Tool, expect, pando
+from zkwire import ADMIN, ALL, CONTAINER, EPHEMERAL, OPEN_ACL
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan]
 
 CHANGED, BAD_ARGUMENTS, NO_AUTH, MARSHALLING = 5, -8, -102, -5
 USAGE, NO_NODE, LONG, ROOT = 2, 3, 600000, "digest:root:secret"
@@ -46,7 +44,28 @@ def state(server, path):
     return node["data"], node["stat"]["version"], node["stat"].get("container", False)
 
 
-def recreated_parents(t, server, client):
+@pytest.fixture
+def more():
+    """Of the server's settings."""
+    return {}
+
+
+@pytest.fixture
+def server(t, more):
+    port = web.Port()
+    with httpapi.serve(t, {"unsafeNoFsync": "yes", "etcdAddress": port.address, **more}) as server:
+        server.etcd = port
+        yield server
+
+
+@pytest.fixture
+def client(server):
+    client = server.client(timeout=LONG)
+    yield client
+    client.drop()
+
+
+def test_recreated_parents(t, server, client):
     roots = {"/%s%d" % (way.__name__, flags): (way, flags) for way in WAYS for flags in (0, CONTAINER)}
     for root, (way, flags) in roots.items():
         at = build(client, root)
@@ -63,7 +82,7 @@ def recreated_parents(t, server, client):
         t.eq([state(server, path) for path in (root, root + "/db")], [("v", 3, False)] * 2, root)
 
 
-def no_version_falls(t, server, client):
+def test_no_version_falls(t, server, client):
     for way in WAYS[1:]:
         root = "/" + way.__name__
         at = build(client, root)
@@ -75,7 +94,7 @@ def no_version_falls(t, server, client):
     t.eq([state(server, path)[1] for path in ("/moved", "/moved/db", "/copied/db")], [3, 6, 0], "mv and cp")
 
 
-def the_application_has_written(t, server, client):
+def test_the_application_has_written(t, server, client):
     build(client, "/app")
     expect(t, pando(server, "delete", "-r", "/app"), 0)
     client.must("create", "/app", b"")
@@ -87,7 +106,7 @@ def the_application_has_written(t, server, client):
     t.eq([state(server, path)[0] for path in ("/app", "/app/db")], ["v", "default"], "the values")
 
 
-def a_parent_put_back_is_not_the_mistake(t, server, client):
+def test_a_parent_put_back_is_not_the_mistake(t, server, client):
     """Recipes create their empty parents again at once, so that create is the newest change."""
     build(client, "/app")
     expect(t, pando(server, "delete", "-r", "/app"), 0)
@@ -96,7 +115,7 @@ def a_parent_put_back_is_not_the_mistake(t, server, client):
     t.eq([state(server, path)[0] for path in ("/app", "/app/db")], ["v", "v"], "the values")
 
 
-def the_command_for_the_accident(t, server, client):
+def test_the_command_for_the_accident(t, server, client):
     def etcd(verb, key):
         body = json.dumps({"key": base64.b64encode(key).decode(), **({"value": "dg=="} if verb == "put" else {})})
         t.eq(server.etcd.request("POST", "/v3/kv/" + verb, None, body).status, 200, verb)
@@ -118,7 +137,8 @@ def the_command_for_the_accident(t, server, client):
     follow_advice("/etcd/k", "/etcd/k/db=")
 
 
-def a_team(t, server, client):
+@pytest.mark.parametrize("more", [roles.SETTINGS], ids=["roles"])
+def test_a_team(t, server, client):
     login = "digest:shop:" + json.loads(Tool(t, server).run("-o", "json", "--auth", ROOT, "team", "add", "shop")[1])[
         "password"]
     for line in "keyspace create /etcd --acl role:any:cdrwa", "put /etcd/~/other= v", "access close --force":
@@ -143,7 +163,7 @@ def a_team(t, server, client):
         run("undo -y " + top, 0, "delete   %snew=" % top)
 
 
-def sessions_that_lost_nodes(t, server, client):
+def test_sessions_that_lost_nodes(t, server, client):
     at = build(client, "/kafka")
     with server.client(timeout=LONG) as quick, server.client(timeout=LONG) as tidy:
         with server.client(timeout=LONG) as ended:
@@ -162,7 +182,7 @@ def sessions_that_lost_nodes(t, server, client):
             t.eq(re.findall(r"pando sessions --end (\w+)", said), [name], "only the one that needs it")
 
 
-def keys(t, server, client):
+def test_keys(t, server, client):
     def call(verb, **fields):
         body = {name: base64.b64encode(value.encode()).decode() if isinstance(value, str) else value
                 for name, value in fields.items()}
@@ -182,7 +202,7 @@ def keys(t, server, client):
         t.eq(client.must("children", "/etcd" + top), ["members"], "a leased key comes back, but no lock")
 
 
-def the_rules_of_amend(t, server, client):
+def test_the_rules_of_amend(t, server, client):
     def error(*parts):
         reply = client.call("multi", list(parts))
         return reply.err or next((code for kind, code in reply.value if kind == -1 and code), 0)
@@ -195,25 +215,3 @@ def the_rules_of_amend(t, server, client):
     t.eq((error(("set", "/n", b""), ("amend", "/n", 1)), state(server, "/n")[1]), (0, 4), "nothing is lowered")
     t.eq(error(("set", "/zookeeper/quota", b""), ("amend", "/zookeeper/quota", 9)), BAD_ARGUMENTS, "the server's own")
     t.eq(error(("set", "/n", b""), ("amend", "/c", 9)), MARSHALLING, "another path")
-
-
-def on_a_new_server(t, case):
-    port = web.Port()
-    more = {a_team: roles.SETTINGS}.get(case, {})
-    with httpapi.serve(t, {"unsafeNoFsync": "yes", "etcdAddress": port.address, **more}) as server:
-        server.etcd, client = port, server.client(timeout=LONG)
-        case(t, server, client)
-        client.drop()
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (recreated_parents, no_version_falls, the_application_has_written,
-                 the_command_for_the_accident, a_team, sessions_that_lost_nodes, keys, the_rules_of_amend,
-                 a_parent_put_back_is_not_the_mistake):
-        t.run(case.__name__.replace("_", " "), on_a_new_server, case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """No undo loses or doubles a moved node, and none is refused without a reason.
 
 A seed draws short histories in three directories, of which an obstacle hides one. Every node has its own value, so
@@ -9,17 +8,27 @@ import contextlib
 import os
 import pathlib
 import random
-import sys
 import tempfile
 from unittest import mock
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-from command import expect, pando  # noqa: E402
+import built
+import httpapi
+import pandotest
+import roles
+from command import expect, pando
+from variants import Variant
+
+OPTIONS = {
+    "seed": 1,
+    "rounds": 2,  # of all selections, for each obstacle
+    "gaps": False,  # add the obstacles that need floods or restarts
+}
+VARIANTS = [
+    Variant("plain"),
+    Variant("gaps", pytest.mark.slow, rounds=12, gaps=True),
+]
 
 SELECTIONS = "path", "by", "id", "id and path", "range and path", "since", "since and by", "wildcard", "http"
 CHEAP = "nothing", "acl", "roles", "excluded", "purged"
@@ -196,7 +205,7 @@ def serve(t, obstacle):
                 "history.exclude": "/far" if obstacle == "excluded" else "/unused"}
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         faults = pathlib.Path(folder, "faults")
-        preload = {"LD_PRELOAD": t.options.module, "PANDO_FAULTS": str(faults),
+        preload = {"LD_PRELOAD": built.FAULTY_DISK, "PANDO_FAULTS": str(faults),
                    "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
         with mock.patch.dict(os.environ, preload if obstacle in COSTLY else {}), httpapi.serve(t, settings) as server:
             server.faults = faults
@@ -208,7 +217,9 @@ def serve(t, obstacle):
             yield server
 
 
-def generated(t, obstacle):
+@pytest.mark.parametrize_by("obstacle", lambda options: {
+    name: name for name in CHEAP + (COSTLY if options.gaps else ())})
+def test_generated(t, obstacle):
     rng, shown = random.Random(f"{t.options.seed} {obstacle}"), collections.Counter()
     with serve(t, obstacle) as server:
         for number, selection in enumerate(SELECTIONS * (t.options.rounds if obstacle in CHEAP else 2)):
@@ -221,7 +232,7 @@ def generated(t, obstacle):
     t.ok(shown["prevented"] > 0 and (shown["undone"] > 0 or obstacle in COSTLY), "the histories try both sides")
 
 
-def beside_an_exclusion(t):
+def test_beside_an_exclusion(t):
     with serve(t, "excluded") as server, server.client() as client:
         client.must("create", "/far/x", b"v")
         for write in ("create", "/a/lone", b"v"), ("multi", [("set", "/far/x", b"w"), ("create", "/a/lone", b"v")]):
@@ -237,7 +248,7 @@ def beside_an_exclusion(t):
         t.eq(client.must("children", "/a"), [], "on request")
 
 
-def a_moved_node_that_was_brought_back(t):
+def test_a_moved_node_that_was_brought_back(t):
     with serve(t, "nothing") as server, server.client() as client:
         start = hex(client.call("create", "/b/x", b"v").zxid)
         move = hex(client.call("multi", [("create", "/a/x", b"v"), ("delete", "/b/x")]).zxid)
@@ -246,7 +257,7 @@ def a_moved_node_that_was_brought_back(t):
             expect(t, pando(server, "undo", "-y", *words, "/a"), 5, "from /b/x")
 
 
-def a_move_that_edits_its_node(t):
+def test_a_move_that_edits_its_node(t):
     with serve(t, "nothing") as server, server.client() as client:
         start = hex(client.call("create", "/b/7", b"open job").zxid)
         move = hex(client.call("multi", [("create", "/a/0", b"done job"), ("delete", "/b/7")]).zxid)
@@ -261,7 +272,7 @@ def a_move_that_edits_its_node(t):
         expect(t, pando(server, "undo", "-y", "/far/x"), 2, "may have moved them")
 
 
-def edited_moves_without_an_id(t):
+def test_edited_moves_without_an_id(t):
     with serve(t, "nothing") as server, server.client() as client:
         for count in 1, 2:
             start = hex(client.call("multi", [("create", f"/b/{count}{i}", b"open %d" % i) for i in range(count)]).zxid)
@@ -273,7 +284,7 @@ def edited_moves_without_an_id(t):
                         expect(t, pando(server, "undo", "-y", *words, path), 5, "may have been moved")
 
 
-def unrelated_empty_nodes(t):
+def test_unrelated_empty_nodes(t):
     with serve(t, "nothing") as server, server.client() as client:
         zxid = client.call("multi", [("create", "/a/d", b""), ("create", "/a/d/k", b"v"), ("delete", "/b")]).zxid
         expect(t, pando(server, "undo", "-y", hex(zxid), "/a"), 0)
@@ -281,7 +292,7 @@ def unrelated_empty_nodes(t):
         expect(t, pando(server, "undo", "-y", hex(rename), "/a"), 5, "from /far")
 
 
-def a_moved_node_that_was_deleted(t):
+def test_a_moved_node_that_was_deleted(t):
     with serve(t, "nothing") as server, server.client() as client:
         for name, status in ("deleted", 0), ("revived", 5), ("moved", 5):
             client.must("create", "/a/" + name, b"v")
@@ -294,22 +305,3 @@ def a_moved_node_that_was_deleted(t):
                 expect(t, pando(server, "undo", "-y", hex(deletion)), 0)
             expect(t, pando(server, "undo", "-y", hex(move), "/a"), status)
         t.eq(client.must("children", "/a"), ["deleted"], "only a node without a copy returns")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--seed", type=int, default=1)
-        parser.add_argument("--rounds", type=int, default=2, help="of all selections, for each obstacle")
-        parser.add_argument("--gaps", action="store_true", help="add the obstacles that need floods or restarts")
-        parser.add_argument("--module", default=os.environ.get("PANDO_FAULTY_DISK"), help="the built faulty_disk.so")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    for obstacle in CHEAP + (COSTLY if t.options.gaps else ()):
-        t.run("generated histories: " + obstacle, generated, obstacle)
-    for case in (beside_an_exclusion, a_moved_node_that_was_brought_back, a_move_that_edits_its_node,
-                 edited_moves_without_an_id, unrelated_empty_nodes, a_moved_node_that_was_deleted):
-        t.run(case.__name__.replace("_", " "), case)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

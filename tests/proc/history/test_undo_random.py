@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Two administrators run random commands on an ensemble, with stalls and failovers, while applications write through
 all ports. Undoing any one command leaves the tree as if it had not run, or names a conflict and writes nothing.
 
@@ -7,24 +6,33 @@ The model takes only the ids from the history. It learns what a command did by c
 import collections
 import concurrent.futures
 import json
-import pathlib
 import random
 import re
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from command import expect, pando  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from interloper import Interloper  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import pandotest
+import web
+from command import expect, pando
+from consul_cluster import b64
+from ensemble import Ensemble
+from interloper import Interloper
+from variants import Variant
+
+OPTIONS = {
+    "seed": 1,
+    "rounds": 20,
+    "stall": 1,  # seconds
+}
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan),
+    Variant("long", pytest.mark.long, rounds=300, stall=6.0),
+]
 
 CONFLICT = 5
 ROOTS = {"zookeeper": "/m", "http": "/m", "etcd": "/etcd/m", "consul": "/consul/m"}
@@ -200,7 +208,8 @@ class Model:
                 self.undo()
 
 
-def agrees_with_the_model(t):
+def test_agrees_with_the_model(t):
+    """Undo by id agrees with the model."""
     with Ensemble(pandotest.Pandod, settings=SETTINGS, start=False) as ensemble:
         for member in ensemble:
             member.http = web.Port()
@@ -222,17 +231,3 @@ def agrees_with_the_model(t):
             t.eq({path: tree.get(path, [None])[0] for path in known}, known, "its acknowledged writes")
     print("# seed %d: %s" % (t.options.seed, dict(model.seen)))
     t.eq(sorted(model.seen), ["conflict", "failover", "reconnect", "stall", "undone"], "what has occurred")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--seed", type=int, default=1)
-        parser.add_argument("--rounds", type=int, default=20)
-        parser.add_argument("--stall", type=float, default=1, help="seconds")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    t.run("undo by id agrees with the model", agrees_with_the_model)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

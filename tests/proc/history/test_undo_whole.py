@@ -1,25 +1,31 @@
-#!/usr/bin/env python3
 """An undo does all of it or nothing, also when others have worked since; and the mistake can be found."""
 
 import json
-import pathlib
 import queue
 import random
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import roles  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL, Tool, environment, expect, pando  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from interloper import Interloper  # noqa: E402
+import httpapi
+import pandotest
+import roles
+import web
+import zkwire
+from command import TOOL, Tool, environment, expect, pando
+from consul_cluster import b64
+from interloper import Interloper
+from variants import Variant
+
+OPTIONS = {
+    "writes": 5000,  # after the mistake
+    "full": False,  # delete from a nearly full tree in 1 GiB
+}
+VARIANTS = [
+    Variant("plain"),
+    Variant("full", pytest.mark.long, writes=360000, full=True),
+]
 
 USAGE, CONFLICT, NOT_ALLOWED, REFUSED = 2, 5, 7, 10
 
@@ -44,7 +50,30 @@ def draw(client, parent, count=1):
     return int(path[-10:])
 
 
-def ids_are_not_drawn_twice(t, tool, client):
+@pytest.fixture(scope="module")
+def gateway():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def server(t, gateway):
+    with httpapi.serve(t, {**roles.SETTINGS, "unsafeNoFsync": "yes", "enforceQuota": "true",
+                           "extendedTypesEnabled": "true", "etcdAddress": gateway.address}) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def client(server):
+    with server.client(timeout=600000) as client:
+        yield client
+
+
+@pytest.fixture
+def tool(t, server):
+    return Tool(t, server)
+
+
+def test_ids_are_not_drawn_twice(t, tool, client):
     at = make(client, "/ids")
     draw(client, "/ids", 5)
     tool.must("delete", "/ids")
@@ -65,7 +94,7 @@ def ids_are_not_drawn_twice(t, tool, client):
     t.eq(draw(client, "/ids"), 10, "if the parent is back already, as after an interruption")
 
 
-def moved_jobs_that_are_done(t, tool, client):
+def test_moved_jobs_that_are_done(t, tool, client):
     make(client, "/jobs", "/a", "/b", "/c")
     tool.must("mv", "/jobs", "/work")
     move = newest(tool, "/work")
@@ -79,7 +108,7 @@ def moved_jobs_that_are_done(t, tool, client):
     tool.fails(CONFLICT, "in conflict", "undo", "-y", move)
 
 
-def a_node_that_was_moved_on(t, tool, client):
+def test_a_node_that_was_moved_on(t, tool, client):
     make(client, "/on", "/a")
     tool.must("shell", data=b"mv /on/a /on/b\nmv /on/b /on/c\n")
     second, first = (line["id"] for line in lines(tool, "-n", "2", "/on"))
@@ -89,7 +118,7 @@ def a_node_that_was_moved_on(t, tool, client):
     t.eq(client.must("children", "/on"), ["a"], "from the newest to the oldest")
 
 
-def half_of_a_move_since(t, tool, client):
+def test_half_of_a_move_since(t, tool, client):
     at = make(client, "/half", "/from", "/from/x", "/to")
     tool.must("shell", data=b"mv /half/from/x /half/to/x\nmv /half/to/x /half/to/y\n")
     for more in [], ["--skip-conflicts"]:
@@ -101,7 +130,7 @@ def half_of_a_move_since(t, tool, client):
     t.eq([client.must("children", "/half/" + name) for name in ("from", "to")], [["x"], []], "both halves")
 
 
-def the_undo_of_a_move_is_a_move(t, tool, client):
+def test_the_undo_of_a_move_is_a_move(t, tool, client):
     start = make(client, "/redo")
     make(client, "/redo/a", "/x")
     tool.must("mv", "/redo/a", "/redo/b")
@@ -117,7 +146,7 @@ def the_undo_of_a_move_is_a_move(t, tool, client):
     t.eq(tool.must("get", "/redo/a/x"), "v", "the only copy")
 
 
-def a_move_by_another_client(t, tool, client):
+def test_a_move_by_another_client(t, tool, client):
     at = make(client, "/tasks", "/new", "/new/1", "/done")
     client.must("multi", [("delete", "/tasks/new/1"), ("create", "/tasks/done/1", b"v, finished")])
     tool.fails(CONFLICT, "from /tasks/new/1", "undo", "-y", "--since", at, "/tasks/done")
@@ -125,7 +154,7 @@ def a_move_by_another_client(t, tool, client):
     t.eq(client.must("children", "/tasks/done"), [], "on request")
 
 
-def a_delete_beside_a_create_is_no_move(t, tool, client):
+def test_a_delete_beside_a_create_is_no_move(t, tool, client):
     make(client, "/pair", "/db")
     both = hex(client.call("multi", [("delete", "/pair/db"), ("create", "/pair/junk", b"other")]).zxid)
     client.must("delete", "/pair/junk")
@@ -133,7 +162,7 @@ def a_delete_beside_a_create_is_no_move(t, tool, client):
     t.eq(client.must("children", "/pair"), ["db"], "what it deleted")
 
 
-def a_node_that_was_moved_out_and_back(t, tool, client):
+def test_a_node_that_was_moved_out_and_back(t, tool, client):
     at = make(client, "/trip", "/a")
     tool.must("shell", data=b"mv /trip/a /away\nmv /away /trip/a\nset /trip/a wrong\n")
     tool.must("undo", "-y", "--since", at, "/trip")
@@ -142,7 +171,7 @@ def a_node_that_was_moved_out_and_back(t, tool, client):
     tool.fails(CONFLICT, "only copy", "undo", "-y", "--since", at, "/trip")
 
 
-def a_node_that_was_replaced_by_another_type(t, tool, client):
+def test_a_node_that_was_replaced_by_another_type(t, tool, client):
     make(client, "/type")
     tool.must("multi", data=b"delete /type\ncreate -t 1d /type wrong\n")
     wrong = newest(tool, "/type")
@@ -150,33 +179,14 @@ def a_node_that_was_replaced_by_another_type(t, tool, client):
     tool.fails(CONFLICT, "in conflict", "undo", "-y", wrong)
 
 
-def a_number_that_is_older_than_all_matches(t, tool, client):
+def test_a_number_that_is_older_than_all_matches(t, tool, client):
     before, after = make(client, "/old"), make(client, "/fresh")
     make(client, "/fresher")
     tool.fails(USAGE, "seconds ago", "undo", "-y", "--since", str(int(before, 16)), "/fre*")
     t.eq(tool.json("undo", "-y", "--since", str(int(after, 16)), "/fre*")["writes"], 1, "if one match is older")
 
 
-def a_leased_key_that_was_set_again(t, tool, gateway):
-    def put(value):
-        body = json.dumps({"key": b64(b"/k"), "value": b64(value), "lease": 7})
-        t.eq(gateway.request("POST", "/v3/kv/put", None, body).status, 200, "the put")
-
-    pandotest.wait_until(lambda: gateway.status("/health") == 200, "the start")
-    gateway.request("POST", "/v3/lease/grant", None, json.dumps({"ID": 7, "TTL": 86400}))
-    put(b"first")
-    tool.must("multi", data=b"set /etcd/k wrong\ncreate /beside v\n")
-    wrong = newest(tool, "/beside")
-    put(b"wrong, and more")
-    tool.fails(CONFLICT, "in conflict", "undo", "-y", wrong)
-    t.eq(tool.json("undo", "-y", "--skip-conflicts", wrong)["complete"], False, "the rest")
-    tool.must("delete", "-f", "/etcd/k")
-    delete = newest(tool, "/etcd/k")
-    put(b"registered again")
-    t.eq(tool.json("undo", "-y", delete)["complete"], True, "its owner has brought it back")
-
-
-def a_configuration(t, tool, client):
+def test_a_configuration(t, tool, client):
     tool.must("shell", data=b"config set application first=1\nundo -y /config\nconfig rollback 1\n")
     tool.must("config", "set", "application", "rate=wrong")
     wrong = newest(tool, "/config")
@@ -187,7 +197,7 @@ def a_configuration(t, tool, client):
     t.eq(len(client.must("children", "/config/history")), 5, "the records, with that of the first undo")
 
 
-def quotas_and_grants_of_a_path(t, tool, client):
+def test_quotas_and_grants_of_a_path(t, tool, client):
     def run(line):
         return pando(tool.server, "--auth", roles.ROOT, *line.split())
 
@@ -201,7 +211,7 @@ def quotas_and_grants_of_a_path(t, tool, client):
     t.eq(tool.must("get", "/good"), "right", "the earlier command")
 
 
-def a_line_says_what_its_id_means(t, tool, client):
+def test_a_line_says_what_its_id_means(t, tool, client):
     make(client, "/app", "/db", "/other", "/jobs", "/jobs/1", "/jobs/2", "/jobs/3")
     with tool.server.client() as other:
         other.must("delete", "/app/jobs/1")
@@ -219,7 +229,7 @@ def a_line_says_what_its_id_means(t, tool, client):
     t.eq(tool.json("undo", "-y", "/app/jobs")["complete"], False, "a part of it")
 
 
-def the_undo_of_a_restore(t, tool, client):
+def test_the_undo_of_a_restore(t, tool, client):
     at = make(client, "/back", "/db")
     client.must("set", "/back/db", b"new")
     advice = re.search(r"`pando (undo \S+-\S+)`", tool.must("restore", "--at", at, "/back"))[1]
@@ -228,7 +238,7 @@ def the_undo_of_a_restore(t, tool, client):
     t.eq((tool.must("get", "/back/db"), tool.must("count", "/back")), ("new", "2\n"), "later work stays")
 
 
-def a_large_undo_checks_first(t, tool, client):
+def test_a_large_undo_checks_first(t, tool, client):
     make(client, "/large", "/a", "/b")
     paths = ["/large/a/1", "/large/a/2", "/large/b/1"]
     for path in paths:
@@ -243,7 +253,7 @@ def a_large_undo_checks_first(t, tool, client):
     t.eq(tool.must("count", "/large"), "2\n", "nothing is back")
 
 
-def a_large_undo_is_killed(t, tool, client):
+def test_a_large_undo_is_killed(t, tool, client):
     def kill():
         started.get().kill()
         raise ConnectionResetError  # the request is not passed on
@@ -268,7 +278,7 @@ def a_large_undo_is_killed(t, tool, client):
         t.ok("elsewhere" not in client.must("children", "/"), "no second copy")
 
 
-def a_number_that_was_meant_as_seconds(t, tool, client):
+def test_a_number_that_was_meant_as_seconds(t, tool, client):
     at = make(client, "/young")
     client.must("set", "/young", b"wrong")
     for path in "/young", "/":
@@ -277,7 +287,7 @@ def a_number_that_was_meant_as_seconds(t, tool, client):
     t.eq(tool.must("get", "/young"), "v", "a zxid within its life")
 
 
-def my_last_command(t, tool, client):
+def test_my_last_command(t, tool, client):
     make(client, "/mine", "/a", "/b")
     said = expect(t, tool.answering("y", "delete", "-r", "/mine"), 0)
     t.ok(f"`pando undo {newest(tool, '/mine')}`" in said, said)
@@ -288,7 +298,7 @@ def my_last_command(t, tool, client):
     t.ok(b"create   /mine/a" in tool.run("shell", data=b"delete /mine/a\nundo\n")[1], "in the shell")
 
 
-def among_busy_applications(t, tool, client):
+def test_among_busy_applications(t, tool, client):
     rand, names = random.Random(1), [f"/host{i}" for i in range(50)]
     at = make(client, "/busy", "/db", "/rate", "/queue", "/names", *names)
     tool.must("--auth", "digest:ann:secret", "delete", "/busy/db")
@@ -313,7 +323,36 @@ def among_busy_applications(t, tool, client):
     t.eq([line["repeats"] for line in lines(tool, "-n", "10")], [0] * 10, "-n lists them one by one")
 
 
-def a_delete_beyond_the_queue(t):
+def test_the_end_of_a_long_line(t, tool, client):
+    before = '{"name": "%s", "last": "old"}' % ("\u00e9" * 300)
+    client.must("create", "/long-line", before.encode())
+    zxid = client.call("set", "/long-line", before.replace("old", "new").encode()).zxid
+    for words in ("log", "-v", "--from", hex(zxid - 1), "/long-line"), ("undo", "-n", hex(zxid)):
+        shown = tool.answering("n", *words)[1]  # fails if a character is cut in two
+        t.ok('"old"' in shown and '"new"' in shown, shown)
+
+
+@pytest.mark.usefixtures("client")
+def test_a_leased_key_that_was_set_again(t, tool, gateway):
+    def put(value):
+        body = json.dumps({"key": b64(b"/k"), "value": b64(value), "lease": 7})
+        t.eq(gateway.request("POST", "/v3/kv/put", None, body).status, 200, "the put")
+
+    pandotest.wait_until(lambda: gateway.status("/health") == 200, "the start")
+    gateway.request("POST", "/v3/lease/grant", None, json.dumps({"ID": 7, "TTL": 86400}))
+    put(b"first")
+    tool.must("multi", data=b"set /etcd/k wrong\ncreate /beside v\n")
+    wrong = newest(tool, "/beside")
+    put(b"wrong, and more")
+    tool.fails(CONFLICT, "in conflict", "undo", "-y", wrong)
+    t.eq(tool.json("undo", "-y", "--skip-conflicts", wrong)["complete"], False, "the rest")
+    tool.must("delete", "-f", "/etcd/k")
+    delete = newest(tool, "/etcd/k")
+    put(b"registered again")
+    t.eq(tool.json("undo", "-y", delete)["complete"], True, "its owner has brought it back")
+
+
+def test_a_delete_beyond_the_queue(t):
     rand, budget, count = random.Random(1), *(("1g", 9000) if t.options.full else ("128m", 2500))
     with t.server({"unsafeNoFsync": "yes", "memoryBudgetBytes": budget, "maxSessionTimeout": 600000}) as server, \
             server.client(timeout=600000) as client:
@@ -329,38 +368,3 @@ def a_delete_beyond_the_queue(t):
         expect(t, pando(server, "delete", "-r", "/big"), 0)
         status, said = pando(server, "undo", "-y", "/big")
         t.ok(status == 0 and all(client.must("get", path)[0] == value for path, value in values.items()), said[-500:])
-
-
-def the_end_of_a_long_line(t, tool, client):
-    before = '{"name": "%s", "last": "old"}' % ("\u00e9" * 300)
-    client.must("create", "/long-line", before.encode())
-    zxid = client.call("set", "/long-line", before.replace("old", "new").encode()).zxid
-    for words in ("log", "-v", "--from", hex(zxid - 1), "/long-line"), ("undo", "-n", hex(zxid)):
-        shown = tool.answering("n", *words)[1]  # fails if a character is cut in two
-        t.ok('"old"' in shown and '"new"' in shown, shown)
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--writes", type=int, default=5000, help="after the mistake")
-        parser.add_argument("--full", action="store_true", help="delete from a nearly full tree in 1 GiB")
-    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    gateway = web.Port()
-    with httpapi.serve(t, {**roles.SETTINGS, "unsafeNoFsync": "yes", "enforceQuota": "true",
-                           "extendedTypesEnabled": "true", "etcdAddress": gateway.address}) as server, \
-            server.client(timeout=600000) as client:
-        for case in (ids_are_not_drawn_twice, moved_jobs_that_are_done, a_node_that_was_moved_on, half_of_a_move_since,
-                     the_undo_of_a_move_is_a_move, a_move_by_another_client, a_delete_beside_a_create_is_no_move,
-                     a_node_that_was_moved_out_and_back, a_node_that_was_replaced_by_another_type,
-                     a_number_that_is_older_than_all_matches,
-                     a_configuration, quotas_and_grants_of_a_path, a_line_says_what_its_id_means, the_undo_of_a_restore,
-                     a_large_undo_checks_first, a_large_undo_is_killed, a_number_that_was_meant_as_seconds,
-                     my_last_command, among_busy_applications, the_end_of_a_long_line):
-            t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
-        t.run("a leased key that was set again", a_leased_key_that_was_set_again, Tool(t, server), gateway)
-    t.run("a delete beyond the queue", a_delete_beyond_the_queue)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,19 @@
-#!/usr/bin/env python3
 """pando doctor, on a real ensemble and on its answers with one thing changed at a time."""
 
 import contextlib
 import json
-import os
 import re
 import socketserver
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import pandotest
+from command import Tool, expect, pando
+from ensemble import Ensemble
+
+pytestmark = pytest.mark.quick
 
 DAY = 86400
 # What a well-run ensemble says, in place of whatever this machine measures. None removes a line.
@@ -108,7 +106,18 @@ def examine(hosts, *options):
     return status, json.loads(text)["findings"]
 
 
-def real(t, e):
+@pytest.fixture(scope="module")
+def e(t):
+    with Ensemble(t.server_class, start=False, settings={"electionTimeoutMs": 2000}) as e:
+        e[2].own["jute.maxbuffer"] = 500000
+        for member in e:
+            member.start()
+        e.wait_whole()
+        yield e
+
+
+def test_real(t, e):
+    """A real ensemble."""
     _, findings = examine(e.hosts)
     said = {(f["check"], f["verdict"], f["message"].split(" is ")[0]) for f in findings}
     for expected in (("configuration", "warning", "jute.maxbuffer"), ("security", "warning", "clients need not log in"),
@@ -152,7 +161,8 @@ def recent_faults(t, problems, leader, follower):
              f"{at_leader}, {everywhere}: {found}")
 
 
-def replayed(t, e):
+def test_replayed(t, e):
+    """Each verdict."""
     with contextlib.ExitStack() as stack:
         leader = e.wait_whole()
         replays = [stack.enter_context(Replay(member)) for member in [leader, *e.others(leader)]]
@@ -186,7 +196,8 @@ def replayed(t, e):
         t.eq(replays[0].asked, {"srvr", "mntr", "conf", "cons"}, "it only reads")
 
 
-def like_zookeeper(t, e):
+def test_like_zookeeper(t, e):
+    """What ZooKeeper reports."""
     with contextlib.ExitStack() as stack:
         replays = [stack.enter_context(Replay(member)) for member in e]
         for replay in replays:
@@ -201,8 +212,10 @@ def like_zookeeper(t, e):
             t.eq("ZOOKEEPER-4858" in str(findings), freezes, "a warning about " + version)
 
 
-def planned_restarts(t, e):
-    """Server 1 is to restart, and the others report these links."""
+def test_planned_restarts(t, e):
+    """Restarts while links are down.
+
+    Server 1 is to restart, and the others report these links."""
     for voters, links, expected in (("123", {}, "--safe"), ("123", {2: "link-down 3"}, "servers 2 and 3"),
                                     ("123", {2: "link-down 1"}, "--safe"), ("12", {2: "link-down 1"}, "--safe"),
                                     ("123", {2: "link-down 3", 3: "connecting 2"}, "wait "),
@@ -215,8 +228,10 @@ def planned_restarts(t, e):
             t.ok(expected in plan, f"{run}{voters}, {links}: {plan}")
 
 
-def causes(t, e):
-    """The whitelist is blamed where it is to blame, and only there."""
+def test_causes(t, e):
+    """Dead servers and whitelists.
+
+    The whitelist is blamed where it is to blame, and only there."""
     def blamed(findings):
         return {f["check"] for f in findings if "whitelist" in (f["remedy"] or "") and "hash" not in f["message"]}
 
@@ -231,22 +246,3 @@ def causes(t, e):
                             ("", {"members"})):
         with t.server({"4lw.commands.whitelist": allowed}) as server:
             t.eq(blamed(examine(server.hosts)[1]), checks, "with only " + allowed)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with Ensemble(runner.server_class, start=False, settings={"electionTimeoutMs": 2000}) as e:
-        e[2].own["jute.maxbuffer"] = 500000
-        for member in e:
-            member.start()
-        e.wait_whole()
-        runner.run("a real ensemble", real, e)
-        runner.run("each verdict", replayed, e)
-        runner.run("what ZooKeeper reports", like_zookeeper, e)
-        runner.run("restarts while links are down", planned_restarts, e)
-        runner.run("dead servers and whitelists", causes, e)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Real faults after a healthy past: the shell names the member and the cause, and forgets them after the cure."""
 
 import itertools
@@ -8,25 +7,26 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import cgroups  # noqa: E402
-import datadir  # noqa: E402
-import disks  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import proxy  # noqa: E402
-import wires  # noqa: E402
-from command import TOOL, Tool, expect, pando  # noqa: E402
-from faulty_memory import flip  # noqa: E402
-from programs import Program  # noqa: E402
-from shifted_clocks import ShiftedClocks  # noqa: E402
-from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log  # noqa: E402
+import built
+import cgroups
+import datadir
+import disks
+import ensemble
+import pandotest
+import proxy
+import wires
+from command import TOOL, Tool, expect, pando
+from faulty_memory import flip
+from programs import Program
+from shifted_clocks import ShiftedClocks
+from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log
+
+pytestmark = pytest.mark.no_asan
 
 LINK_DOWN = 2
 # These depend on the machine's speed, except the gap in the history that a snapshot leaves.
@@ -95,121 +95,69 @@ class Balancer(proxy.Proxy):
         super()._serve(client)
 
 
-def a_link_is_down(t, e, _):
-    if ensemble.uncuttable:
-        return t.skip(ensemble.uncuttable)
-    leader = e.wait_whole()
-    a, b = e.others(leader)
-    with Balancer(e) as balancer:
-        for _ in range(4):
-            expect(t, pando("-s", balancer.hosts, "status", "--strict"), 0)
-    link = f"link between servers {a.number} and {b.number} is down"
-    e.cut(a.number, b.number)
-    await_finding(t, e, link)
-    expect(t, pando(e, "status"), 0, link)
-    expect(t, pando(e, "status", "--strict"), 11, link)
-    expect(t, pando("-s", a.hosts, "status", "--strict"), 11, link)
-    t.ok(re.search(link + ".*--unsafe", plan_restart(t, e, leader), re.S), "the leader must stay")
-    t.ok("--safe" in plan_restart(t, e, a), "a follower may restart")
-    for new_host in None, wires.host(9):
-        t.ok(re.search("Nothing was done: the " + link, plan_edit(t, e, leader, new_host)), "the leader must not leave")
-        t.ok("reconfig" in plan_edit(t, e, a, new_host), "a follower may leave")
-    a.kill9()
-    a.start()
-    e.wait_whole()
-    t.ok("--safe" not in plan_restart(t, e, leader), "also right after that")
-    expect(t, pando(e, "status", "--strict"), 11, f"servers {a.number} and {b.number}")
-    e.heal()
-    return pandotest.wait_until(lambda: "--safe" in plan_restart(t, e, leader), "the link to come back")
+@pytest.fixture(scope="module")
+def network():
+    """The cases that come before it need the loopback address."""
+    ensemble.enter()
 
 
-def packets_are_lost(t, e, _):
-    if ensemble.uncuttable or not shutil.which("nft"):
-        return t.skip(ensemble.uncuttable or "there is no nft")
-    number = e.wait_whole().number
-    with wires.losing(e.wires.prefix(number), 10):
-        await_finding(t, e, f"the links of server {number} lost")
-    return await_finding(t, e, "packets", False)
+@pytest.fixture
+def faults(t):
+    with tempfile.TemporaryDirectory() as directory:
+        yield disks.Faults(t, directory)
 
 
-def a_member_stalls(t, e, _):
-    leader = e.wait_whole()
-    with cgroups.throttled(leader.process.pid):
-        await_finding(t, e, f"server {leader.number} stalls")
-    await_finding(t, e, f"server {leader.number} stalls", False)
+@pytest.fixture
+def e(t, network, faults):
+    settings = {"electionTimeoutMs": 3000, "maxSessionTimeout": 40000, "maxPendingLogBytes": "32M"}
+    with ensemble.Ensemble(t.server_class, settings=settings, before=faults.prefix()) as e:
+        pour(e.wait_whole(), 2000, 10)
+        yield e
 
 
-def syncs_become_slow(t, e, faults):
-    leader = e.wait_whole()
-    log = e.others(leader)[0].folder
-    slow = r"\d{3}\.\d+ ms on average"
-    with leader.client(timeout=40000) as client:
-        def write():
-            client.must("set", "/", b"")
-
-        for _ in range(12000):
-            write()
-        faults.set(f"sync {log} +1000")
-        await_finding(t, e, slow + ".* in the last minute", meanwhile=write)
-        faults.set(f"sync {log} hang")
-        await_finding(t, e, "the disk hangs", meanwhile=write)
-        faults.set("")
-        await_finding(t, e, slow + "|hangs", False, write)
-
-
-def members_are_down(t, e, _):
-    victim = follower_of(e)
-    for fault in victim.kill9, victim.pause:
-        fault()
-        await_finding(t, e, f"server {victim.number} is unreachable")
-        e.mend()
+@pytest.mark.slow
+def test_distance_is_no_fault(t):
+    with SlowEnsemble(t.server_class, built.DETOUR, 0.1) as e:
+        pour(e.mend(), 500, 20000)
+        restart_in_turn(t, e)
         await_content(t, e)
-    for other in e.others(victim):
-        other.kill9()
-    await_finding(t, e, f"{victim.hosts}: not serving: .*(quorum|leader)")
-    e.mend()
-    await_content(t, e)
 
 
-def packets_pass_one_way(t, e, _):
-    if ensemble.uncuttable:
-        return t.skip(ensemble.uncuttable)
-    leader = e.wait_whole()
-    victim = e.others(leader)[0]
-    e.cut(leader.number, victim.number)
-    await_finding(t, e, "link between servers %d and %d is down" % tuple(sorted((leader.number, victim.number))))
-    e.heal()
-    return await_content(t, e)
+@pytest.mark.slow
+def test_a_member_never_catches_up(t):
+    with SlowEnsemble(t.server_class, built.DETOUR, 0, SMALL_LOG) as e:
+        outgrow_log(e, e[3], 4)
+        e.slow[3] = 0, 10000
+        e[3].start()
+        await_finding(t, e, "server 3 is (catching up|receiving)")
+        e.slow.clear()
+        await_content(t, e)
 
 
-def a_member_falls_behind(t, e, faults):
-    victim = follower_of(e)
-    faults.set(f"sync {victim.folder} hang")
-    pour(e.wait_leader(), 20, 500000)
-    await_finding(t, e, f"{victim.hosts}: not serving: .*fallen behind")
-    await_finding(t, e, f"{victim.hosts}: the disk hangs")
-    faults.set("")
-    await_content(t, e)
+@pytest.mark.slow
+def test_a_clock_is_wrong(t):
+    with ShiftedClocks(t) as e:
+        victim = follower_of(e)
+        e.shift(victim, 600)
+        await_finding(t, e, f"server {victim.number} is .* ahead of")
+        e.shift(victim, 0)
+        await_content(t, e)
 
 
-def hold_up_state_files(t, e, faults, fault):
-    faults.set(fault)
-    with Program(TOOL, "-s", e.hosts, "bench", "set", "--size", "500000", "--nodes", "100", "--connections", "1",
-                 "--count", "20000"):
-        await_finding(t, e, "the state file is slow or hangs")
-    faults.set("")
-    await_finding(t, e, "hangs|^members", False)
+@pytest.mark.slow
+@pytest.mark.usefixtures("network")
+def test_a_disk_is_full(t):
+    with disks.small_disk(400) as folder, \
+            ensemble.Ensemble(t.server_class, settings={"diskReserveBytes": "32M"}, folders={2: folder}) as e:
+        ballast = disks.take_room(folder, 16 << 20)
+        await_finding(t, e, f"{e[2].hosts}: the disk is full")
+        os.remove(ballast)
+        await_finding(t, e, "the disk ", False)
 
 
-def state_files_hang(t, e, faults):
-    hold_up_state_files(t, e, faults, "write state.db hang")
-
-
-def state_files_are_slow(t, e, faults):
-    hold_up_state_files(t, e, faults, "sync state.db +1000")
-
-
-def data_is_corrupt(t):
+@pytest.mark.slow
+@pytest.mark.usefixtures("network")
+def test_data_is_corrupt(t):
     """test_doctor.py shows that the finding also ends without a restart."""
     with ensemble.Ensemble(t.server_class, settings={"stateIntervalMs": "1h"}) as e:
         victim = follower_of(e)
@@ -245,16 +193,130 @@ def data_is_corrupt(t):
         t.eq(victim.metric("zk_pando_corrupt_files"), 1, "a corrupt state file, beside no log")
 
 
-def a_clock_is_wrong(t):
-    with ShiftedClocks(t) as e:
-        victim = follower_of(e)
-        e.shift(victim, 600)
-        await_finding(t, e, f"server {victim.number} is .* ahead of")
-        e.shift(victim, 0)
+def test_a_link_is_down(t, e):
+    if ensemble.uncuttable:
+        return t.skip(ensemble.uncuttable)
+    leader = e.wait_whole()
+    a, b = e.others(leader)
+    with Balancer(e) as balancer:
+        for _ in range(4):
+            expect(t, pando("-s", balancer.hosts, "status", "--strict"), 0)
+    link = f"link between servers {a.number} and {b.number} is down"
+    e.cut(a.number, b.number)
+    await_finding(t, e, link)
+    expect(t, pando(e, "status"), 0, link)
+    expect(t, pando(e, "status", "--strict"), 11, link)
+    expect(t, pando("-s", a.hosts, "status", "--strict"), 11, link)
+    t.ok(re.search(link + ".*--unsafe", plan_restart(t, e, leader), re.S), "the leader must stay")
+    t.ok("--safe" in plan_restart(t, e, a), "a follower may restart")
+    for new_host in None, wires.host(9):
+        t.ok(re.search("Nothing was done: the " + link, plan_edit(t, e, leader, new_host)), "the leader must not leave")
+        t.ok("reconfig" in plan_edit(t, e, a, new_host), "a follower may leave")
+    a.kill9()
+    a.start()
+    e.wait_whole()
+    t.ok("--safe" not in plan_restart(t, e, leader), "also right after that")
+    expect(t, pando(e, "status", "--strict"), 11, f"servers {a.number} and {b.number}")
+    e.heal()
+    return pandotest.wait_until(lambda: "--safe" in plan_restart(t, e, leader), "the link to come back")
+
+
+@pytest.mark.slow
+def test_packets_pass_one_way(t, e):
+    if ensemble.uncuttable:
+        return t.skip(ensemble.uncuttable)
+    leader = e.wait_whole()
+    victim = e.others(leader)[0]
+    e.cut(leader.number, victim.number)
+    await_finding(t, e, "link between servers %d and %d is down" % tuple(sorted((leader.number, victim.number))))
+    e.heal()
+    return await_content(t, e)
+
+
+def hold_up_state_files(t, e, faults, fault):
+    faults.set(fault)
+    with Program(TOOL, "-s", e.hosts, "bench", "set", "--size", "500000", "--nodes", "100", "--connections", "1",
+                 "--count", "20000"):
+        await_finding(t, e, "the state file is slow or hangs")
+    faults.set("")
+    await_finding(t, e, "hangs|^members", False)
+
+
+@pytest.mark.slow
+def test_packets_are_lost(t, e):
+    if ensemble.uncuttable or not shutil.which("nft"):
+        return t.skip(ensemble.uncuttable or "there is no nft")
+    number = e.wait_whole().number
+    with wires.losing(e.wires.prefix(number), 10):
+        await_finding(t, e, f"the links of server {number} lost")
+    return await_finding(t, e, "packets", False)
+
+
+@pytest.mark.slow
+def test_a_member_stalls(t, e):
+    leader = e.wait_whole()
+    with cgroups.throttled(leader.process.pid):
+        await_finding(t, e, f"server {leader.number} stalls")
+    await_finding(t, e, f"server {leader.number} stalls", False)
+
+
+@pytest.mark.slow
+def test_syncs_become_slow(t, e, faults):
+    leader = e.wait_whole()
+    log = e.others(leader)[0].folder
+    slow = r"\d{3}\.\d+ ms on average"
+    with leader.client(timeout=40000) as client:
+        def write():
+            client.must("set", "/", b"")
+
+        for _ in range(12000):
+            write()
+        faults.set(f"sync {log} +1000")
+        await_finding(t, e, slow + ".* in the last minute", meanwhile=write)
+        faults.set(f"sync {log} hang")
+        await_finding(t, e, "the disk hangs", meanwhile=write)
+        faults.set("")
+        await_finding(t, e, slow + "|hangs", False, write)
+
+
+@pytest.mark.slow
+def test_members_are_down(t, e):
+    victim = follower_of(e)
+    for fault in victim.kill9, victim.pause:
+        fault()
+        await_finding(t, e, f"server {victim.number} is unreachable")
+        e.mend()
         await_content(t, e)
+    for other in e.others(victim):
+        other.kill9()
+    await_finding(t, e, f"{victim.hosts}: not serving: .*(quorum|leader)")
+    e.mend()
+    await_content(t, e)
 
 
-def a_volume_is_empty(t, e, _):
+@pytest.mark.slow
+def test_a_member_falls_behind(t, e, faults):
+    victim = follower_of(e)
+    faults.set(f"sync {victim.folder} hang")
+    pour(e.wait_leader(), 20, 500000)
+    await_finding(t, e, f"{victim.hosts}: not serving: .*fallen behind")
+    await_finding(t, e, f"{victim.hosts}: the disk hangs")
+    faults.set("")
+    await_content(t, e)
+
+
+@pytest.mark.slow
+def test_state_files_hang(t, e, faults):
+    hold_up_state_files(t, e, faults, "write state.db hang")
+
+
+@pytest.mark.slow
+def test_state_files_are_slow(t, e, faults):
+    hold_up_state_files(t, e, faults, "sync state.db +1000")
+
+
+@pytest.mark.slow
+def test_a_volume_is_empty(t, e):
     for member in e:
         member.terminate()
     e[1].wipe()
@@ -262,37 +324,6 @@ def a_volume_is_empty(t, e, _):
     await_finding(t, e, f"{e[1].hosts}: not serving: the data directory is empty")
     e.mend()
     await_content(t, e)
-
-
-def a_member_never_catches_up(t):
-    with SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0, SMALL_LOG) as e:
-        outgrow_log(e, e[3], 4)
-        e.slow[3] = 0, 10000
-        e[3].start()
-        await_finding(t, e, "server 3 is (catching up|receiving)")
-        e.slow.clear()
-        await_content(t, e)
-
-
-def a_member_diverges(t, e, _):
-    victim, value = follower_of(e), os.urandom(16).hex()
-    Tool(t, victim).must("create", "/flipped", value)
-    t.ok(flip(victim.process.pid, value.encode()) > 0, "the value is in its memory")
-    Tool(t, e.wait_leader()).must("set", "/flipped", "other")
-    await_finding(t, e, f"{victim.hosts}: not serving: .*digest")
-    victim.kill9()
-    victim.wipe()
-    victim.start()
-    await_content(t, e)
-
-
-def a_disk_is_full(t):
-    with disks.small_disk(400) as folder, \
-            ensemble.Ensemble(t.server_class, settings={"diskReserveBytes": "32M"}, folders={2: folder}) as e:
-        ballast = disks.take_room(folder, 16 << 20)
-        await_finding(t, e, f"{e[2].hosts}: the disk is full")
-        os.remove(ballast)
-        await_finding(t, e, "the disk ", False)
 
 
 def restart_in_turn(t, e):
@@ -313,36 +344,20 @@ def restart_in_turn(t, e):
         t.eq((seen, [text for text in findings(e) if text.startswith("links")]), (True, []), "what the shell says")
 
 
-def load_and_restarts_are_no_fault(t, e, _):
+@pytest.mark.slow
+def test_a_member_diverges(t, e):
+    victim, value = follower_of(e), os.urandom(16).hex()
+    Tool(t, victim).must("create", "/flipped", value)
+    t.ok(flip(victim.process.pid, value.encode()) > 0, "the value is in its memory")
+    Tool(t, e.wait_leader()).must("set", "/flipped", "other")
+    await_finding(t, e, f"{victim.hosts}: not serving: .*digest")
+    victim.kill9()
+    victim.wipe()
+    victim.start()
+    await_content(t, e)
+
+
+@pytest.mark.slow
+def test_load_and_restarts_are_no_fault(t, e):
     pour(e.wait_whole(), 2000, 50000)
     restart_in_turn(t, e)
-
-
-def distance_is_no_fault(t):
-    with SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0.1) as e:
-        pour(e.mend(), 500, 20000)
-        restart_in_turn(t, e)
-        await_content(t, e)
-
-
-def run(t, case):
-    with tempfile.TemporaryDirectory() as directory:
-        faults = disks.Faults(t, directory)
-        settings = {"electionTimeoutMs": 3000, "maxSessionTimeout": 40000, "maxPendingLogBytes": "32M"}
-        with ensemble.Ensemble(t.server_class, settings=settings, before=faults.prefix()) as e:
-            pour(e.wait_whole(), 2000, 10)
-            case(t, e, faults)
-
-
-if __name__ == "__main__":
-    runner = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    for test in distance_is_no_fault, a_member_never_catches_up, a_clock_is_wrong:  # these need the loopback address
-        runner.run(test.__name__.replace("_", " "), test)
-    ensemble.enter()
-    for test in a_disk_is_full, data_is_corrupt:
-        runner.run(test.__name__.replace("_", " "), test)
-    for test in (a_link_is_down, packets_pass_one_way, packets_are_lost, a_member_stalls, syncs_become_slow,
-                 members_are_down, a_member_falls_behind, state_files_hang, state_files_are_slow, a_volume_is_empty,
-                 a_member_diverges, load_and_restarts_are_no_fault):
-        runner.run(test.__name__.replace("_", " "), run, test)
-    runner.finish()

@@ -1,27 +1,59 @@
-#!/usr/bin/env python3
 """/metrics, /livez, /readyz and /commands of a standalone server and of an ensemble, also under a flood."""
 
 import contextlib
-import os
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import command
+import web
+import zkwire
+from ensemble import Ensemble
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.threads]
 
 REQUESTS = "pando_request_duration_seconds"
 STAGES = "pando_write_stage_duration_seconds"
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests"
 
 
-def histograms(t, server, port):
+@pytest.fixture(scope="module")
+def port():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def server(t, port):
+    with t.server({"httpAddress": port.address, "ioThreads": 2, "httpMaxBufferBytes": "1m", "httpMaxBodyBytes": 1024,
+                   "httpTimeoutMs": "1h", "4lw.commands.whitelist": "mntr,dump,cons,wchc"}) as server:
+        wait_until(lambda: port.get("/readyz").status == 200, "ready")
+        yield server
+
+
+@pytest.fixture(scope="module")
+def e(t):
+    """A long election timeout, so that only a stuck leader, and no slow machine, causes an election."""
+    with Ensemble(t.server_class, start=False, settings={"electionTimeoutMs": 4000, "httpTimeoutMs": "1h"}) as e:
+        yield e
+
+
+@pytest.fixture(scope="module")
+def ports(e):
+    ports = {member.number: web.Port() for member in e}
+    for member in e:
+        member.own["httpAddress"] = ports[member.number].address
+    return ports
+
+
+@pytest.fixture(scope="module")
+def all_started(e, ports):
+    for member in e:
+        if member.process is None:
+            member.start()
+
+
+def test_histograms(t, server, port):
     with server.client() as client:
         client.must("create", "/h")
         for _ in range(300):
@@ -44,7 +76,7 @@ def histograms(t, server, port):
     t.eq(buckets, sorted(buckets), "buckets are cumulative")
 
 
-def formats(t, server, port):
+def test_formats(t, server, port):
     mntr = dict(line.split("\t") for line in server.word("mntr").splitlines())
     monitor, metrics = port.command("monitor"), port.metrics()
     t.eq([*monitor], [name[3:] for name in mntr] + ["command", "error"], "monitor has mntr's names")
@@ -61,7 +93,7 @@ def formats(t, server, port):
          "a histogram")
 
 
-def listings(t, server, port):
+def test_listings(t, server, port):
     odd = '/l/<b>"\\é'
     with server.client() as owner, server.client() as other:
         owner.must("create", "/l")
@@ -94,7 +126,11 @@ def listings(t, server, port):
         t.eq(port.command(name), {"command": name, "error": "Unknown command: " + name}, "nothing changes")
 
 
-def digest(t):
+def test_a_clean_stop(t, server):
+    t.eq(server.terminate(), 0, server.stderr())
+
+
+def test_digest(t):
     """Two readings around a write give a short value away."""
     port = web.Port()
     with t.server({"httpAddress": port.address}) as server:
@@ -120,16 +156,6 @@ def digest(t):
         t.eq(given(), (True, True), "with the monitor right")
 
 
-def standalone(t):
-    port = web.Port()
-    with t.server({"httpAddress": port.address, "ioThreads": 2, "httpMaxBufferBytes": "1m", "httpMaxBodyBytes": 1024,
-                   "httpTimeoutMs": "1h", "4lw.commands.whitelist": "mntr,dump,cons,wchc"}) as server:
-        wait_until(lambda: port.get("/readyz").status == 200, "ready")
-        for case in (histograms, formats, listings):
-            t.run(case.__name__, case, server, port)
-        t.run("a clean stop", lambda t: t.eq(server.terminate(), 0, server.stderr()))
-
-
 def failed_checks(port):
     reply = port.get("/readyz")
     failed = {check["name"]: check["reason"] for check in reply.json["checks"] if not check["ok"]}
@@ -137,7 +163,8 @@ def failed_checks(port):
     return failed
 
 
-def starting(t, e, ports):
+@pytest.mark.first
+def test_starting(t, e, ports):
     e[1].start().output.wait_line(lambda line: "listening for HTTP" in line, zkwire.PATIENCE)
     t.eq(ports[1].get("/livez").status, 200, "a member that waits for the others is live")
     t.eq([*failed_checks(ports[1])], ["serving"], "but not ready")
@@ -146,7 +173,8 @@ def starting(t, e, ports):
     t.eq(ports[1].get("/v1/nodes/").error(), (503, "starting"), "the rest")
 
 
-def members(t, e, ports):
+@pytest.mark.usefixtures("all_started")
+def test_members(t, e, ports):
     leader = e.wait_whole()
     port, others = ports[leader.number], [member.number for member in e.others(leader)]
     for number in e.servers:
@@ -161,7 +189,8 @@ def members(t, e, ports):
     t.eq(sorted(ports[others[0]].command("voting_view")["current_config"]), ["1", "2", "3"], "voting_view")
 
 
-def flood(t, e, ports):
+@pytest.mark.usefixtures("all_started")
+def test_flood(t, e, ports):
     """The stalled readers are never read, so whatever waited for them would wait for ever."""
     leader = e.wait_whole()
     port, done, answered = ports[leader.number], threading.Event(), []
@@ -198,7 +227,8 @@ def flood(t, e, ports):
         t.eq(after[name], before[name], name)
 
 
-def no_quorum(t, e, ports):
+@pytest.mark.usefixtures("all_started")
+def test_no_quorum(t, e, ports):
     last = e.others(e.wait_whole())[0]
     for member in e.others(last):
         member.kill9()
@@ -207,29 +237,3 @@ def no_quorum(t, e, ports):
     t.eq(port.get("/livez").status, 200, "a restart would not help")
     t.eq(port.metrics()["pando_serving"], 0, "metrics are still served")
     t.eq(port.command("monitor")["error"], NOT_SERVING, "commands are not")
-
-
-def ensemble(t):
-    """A long election timeout, so that only a stuck leader, and no slow machine, causes an election."""
-    with Ensemble(t.server_class, start=False, settings={"electionTimeoutMs": 4000, "httpTimeoutMs": "1h"}) as e:
-        ports = {member.number: web.Port() for member in e}
-        for member in e:
-            member.own["httpAddress"] = ports[member.number].address
-        t.run("starting", starting, e, ports)
-        for member in e:
-            if member.process is None:
-                member.start()
-        for case in (members, flood, no_quorum):
-            t.run(case.__name__.replace("_", " "), case, e, ports)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    standalone(runner)
-    runner.run("the digest needs the whitelist and a role", digest)
-    ensemble(runner)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,21 @@
-#!/usr/bin/env python3
 """What scripts and probes read from /commands and conf, with and without a quorum. It also runs with --zookeeper."""
 
 import collections
 import json
-import os
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import ensemble
+import pandotest
+import web
+import zkwire
+from pandotest import wait_until
+from variants import Variant
+
+VARIANTS = [
+    Variant("plain", pytest.mark.quick),
+    Variant("zookeeper", pytest.mark.long, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
+]
 
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests"
 NEED_A_QUORUM = """configuration connections dirs dump hash is_read_only last_snapshot leader monitor observers ruok
@@ -36,7 +38,29 @@ def laid_out(value, depth=0):
     return "{ }" if value == {} else value if isinstance(value, Number) else json.dumps(value, ensure_ascii=False)
 
 
-def layout(t, e, ports):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    pandotest.ZooKeeper.more_jars = web.ADMIN_SERVER_JARS
+
+
+@pytest.fixture(scope="module")
+def e(t):
+    with ensemble.Ensemble(t.server_class, start=False, settings={"electionTimeoutMs": 2000}) as e:
+        yield e
+
+
+@pytest.fixture(scope="module")
+def ports(e):
+    ports = {member.number: web.Port() for member in e}
+    for member in e:
+        member.own.update({"admin.enableServer": "true", "admin.serverAddress": web.HOST,
+                           "admin.serverPort": ports[member.number].number})
+        member.start()
+    return ports
+
+
+def test_layout(t, e, ports):
+    """/commands has one key a line."""
     leader = e.wait_whole()
     with leader.client() as client:
         for path in ("/a", '/"b" : {c},'):
@@ -51,8 +75,10 @@ def layout(t, e, ports):
              "grep server_state | grep leader")
 
 
-def status_page(t, e, _):
-    """Solr's takes every other line for an error."""
+def test_status_page(t, e):
+    """conf and mntr have one value for each key.
+
+    Solr's takes every other line for an error."""
     for member in e:
         for command, separator in (("conf", "="), ("mntr", "\t")):
             pairs = [line.partition(separator)[::2] for line in member.word(command).splitlines()
@@ -64,7 +90,8 @@ def status_page(t, e, _):
                 t.eq([key for key in counts if key.startswith("server.")], ["server.1", "server.2", "server.3"], "conf")
 
 
-def no_quorum(t, e, ports):
+def test_no_quorum(t, e, ports):
+    """Without a quorum, /commands/ruok fails."""
     last = e.others(e.wait_whole())[0]
     port = ports[last.number]
     t.ok(b'"error" : null' in port.get("/commands/ruok").body, "the usual readiness probe passes")
@@ -77,22 +104,3 @@ def no_quorum(t, e, ports):
         reply = port.get("/commands/" + name)
         t.eq((reply.status, reply.json["error"]), (200, None if name in ALWAYS else NOT_SERVING), name)
     t.eq(last.word("ruok"), "imok", "the four-letter command")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    pandotest.ZooKeeper.more_jars = web.ADMIN_SERVER_JARS
-    with ensemble.Ensemble(runner.server_class, start=False, settings={"electionTimeoutMs": 2000}) as e:
-        ports = {member.number: web.Port() for member in e}
-        for member in e:
-            member.own.update({"admin.enableServer": "true", "admin.serverAddress": web.HOST,
-                               "admin.serverPort": ports[member.number].number})
-            member.start()
-        runner.run("/commands has one key a line", layout, e, ports)
-        runner.run("conf and mntr have one value for each key", status_page, e, ports)
-        runner.run("without a quorum, /commands/ruok fails", no_quorum, e, ports)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

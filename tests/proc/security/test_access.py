@@ -1,41 +1,44 @@
-#!/usr/bin/env python3
 """Access by prefix with real processes: the pando command, four-letter commands, kazoo, and an ensemble."""
 
-import importlib.util
 import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL, Tool, environment  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from roles import ANN, ANN_HASH, ROOT, SETTINGS, confine_ann, run_as  # noqa: E402
-from zkwire import NOAUTH  # noqa: E402
+import pandotest
+import pki
+import zkwire
+from command import TOOL, Tool, environment
+from ensemble import Ensemble
+from pandotest import wait_until
+from roles import ANN, ANN_HASH, ROOT, SETTINGS, confine_ann, run_as
+from zkwire import NOAUTH
 
-
-def pasted_files(t, server):
-    tool = Tool(t, server)
-    tool.fails(2, "line 2: the line has a no-break space", "--auth", ROOT, "access", "load", "-",
-               data="mode off\ngrant\xa0app r /\n".encode())
-    with tempfile.NamedTemporaryFile("w", buffering=1) as file:
-        file.write(ROOT + "\r\n \t\r\n\n")
-        t.ok("super:" in tool.must("--auth-file", file.name, "whoami"), "blank lines after a password")
-    with tempfile.NamedTemporaryFile("w", buffering=1) as file:
-        file.write(ROOT + " \n")
-        tool.fails(0, "ends with a blank", "--auth-file", file.name, "whoami")
+pytestmark = pytest.mark.quick
 
 
-def commands(t, server):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("roles are pando's own")
+
+
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+@pytest.fixture
+def new_server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+def test_commands(t, server):
     hosts = server.hosts
     t.eq(run_as(t, hosts, "access list"), "mode off\n", "off by default")
     t.ok("only the super user" in run_as(t, hosts, "access mode enforce", 7, ANN), "switching on needs the super user")
@@ -60,7 +63,7 @@ def commands(t, server):
     t.ok(ANN_HASH not in run_as(t, hosts, "dump /"), "a dump leaves the policy out")
 
 
-def keeper_probes(t, server):
+def test_keeper_probes(t, server):
     """What ClickHouse sends when it connects; it accepts only success and NO_NODE."""
     paths = ["/keeper/" + name for name in ("feature_flags", "api_version", "availability_zone", "max_request_size")]
     with server.client() as c:
@@ -74,7 +77,7 @@ def keeper_probes(t, server):
     run_as(t, server.hosts, "delete -r /keeper")
 
 
-def files(t, server):
+def test_files(t, server):
     before = run_as(t, server.hosts, "get /zookeeper/access")
     name = os.path.join(server.folder, "roles")
 
@@ -91,6 +94,26 @@ def files(t, server):
     t.ok("needs a mode" in load("", 2), "an empty file turns nothing off")
     t.eq(run_as(t, server.hosts, "get /zookeeper/access"), typed, "and nothing is changed")
     load(before, 0)
+
+
+def test_warnings(t, server):
+    before, name = run_as(t, server.hosts, "get /zookeeper/access"), os.path.join(server.folder, "doubtful")
+    with open(name, "w", encoding="utf-8") as out:
+        out.write("# roles\nmode enforce\n" + "".join(line + "\n" for line, _ in DOUBTFUL))
+    said = dict(re.findall(r", line (\d+): (.*)", run_as(t, server.hosts, "access load " + name)))
+    for number, (line, part) in enumerate(DOUBTFUL, 3):
+        warning = said.get(str(number))
+        t.ok(warning is None if part is None else part in (warning or ""), "%s: %s" % (line, warning))
+    for line in ("access list", "access mode enforce"):
+        text = run_as(t, server.hosts, line)
+        t.ok("bind app x509:CN=app, O=Example: a subject has no blanks" in text and "hunter22" not in text, text)
+    wait_until(lambda: "cannot mean what they seem to" in server.stderr(), "the server's log")
+    t.eq([len(run_as(t, server.hosts, "access " + line).splitlines())
+          for line in ("bind new x509:cn=a", "bind new x509:CN=a", "grant new r /x/*")], [1, 0, 1], "single changes")
+    with open(name, "w", encoding="utf-8") as out:
+        out.write(before)
+    t.ok("digest:ann:x loses r on /t/apple" in run_as(t, server.hosts, "access load " + name), "who loses what")
+    t.eq(run_as(t, server.hosts, "access load " + name), "", "a good policy")
 
 
 # Lines for the role app, which has rwcda on /t/app, with a part of the warning; None where there must be none.
@@ -118,27 +141,7 @@ DOUBTFUL = [
 ]
 
 
-def warnings(t, server):
-    before, name = run_as(t, server.hosts, "get /zookeeper/access"), os.path.join(server.folder, "doubtful")
-    with open(name, "w", encoding="utf-8") as out:
-        out.write("# roles\nmode enforce\n" + "".join(line + "\n" for line, _ in DOUBTFUL))
-    said = dict(re.findall(r", line (\d+): (.*)", run_as(t, server.hosts, "access load " + name)))
-    for number, (line, part) in enumerate(DOUBTFUL, 3):
-        warning = said.get(str(number))
-        t.ok(warning is None if part is None else part in (warning or ""), "%s: %s" % (line, warning))
-    for line in ("access list", "access mode enforce"):
-        text = run_as(t, server.hosts, line)
-        t.ok("bind app x509:CN=app, O=Example: a subject has no blanks" in text and "hunter22" not in text, text)
-    wait_until(lambda: "cannot mean what they seem to" in server.stderr(), "the server's log")
-    t.eq([len(run_as(t, server.hosts, "access " + line).splitlines())
-          for line in ("bind new x509:cn=a", "bind new x509:CN=a", "grant new r /x/*")], [1, 0, 1], "single changes")
-    with open(name, "w", encoding="utf-8") as out:
-        out.write(before)
-    t.ok("digest:ann:x loses r on /t/apple" in run_as(t, server.hosts, "access load " + name), "who loses what")
-    t.eq(run_as(t, server.hosts, "access load " + name), "", "a good policy")
-
-
-def explanations(t, server):
+def test_explanations(t, server):
     hosts = server.hosts
     run_as(t, hosts, "create -p /t/app/locked x world:anyone:r", auth=ANN)
     said = json.loads(run_as(t, hosts, "access test digest:ann /t/app/locked -o json"))
@@ -157,7 +160,7 @@ def explanations(t, server):
     t.ok(ANN_HASH not in server.stderr(), "no hash in the log")
 
 
-def concurrent_changes(t, server):
+def test_concurrent_changes(t, server):
     writers = [subprocess.Popen([TOOL, "access", "bind", "many", "sasl:u%d" % i],
                                 env=environment(server, PANDO_AUTH=ROOT))
                for i in range(8)]
@@ -165,7 +168,7 @@ def concurrent_changes(t, server):
     t.eq(run_as(t, server.hosts, "access list many").count("bound to"), 8, "none is lost")
 
 
-def four_letters(t, server):
+def test_four_letters(t, server):
     with server.client(timeout=600000) as c:
         c.must("auth", "digest", b"ann:secret")
         c.must("create", "/t/app/mine", flags=1)
@@ -191,21 +194,7 @@ def four_letters(t, server):
         t.eq(revealing(), list(shown), "all with the right")
 
 
-def certificates(t):
-    with tempfile.TemporaryDirectory() as folder:
-        ca, port = pki.CA(folder), pandotest.free_port()
-        secure = {"secureClientPort": port, "secureClientPortAddress": "127.0.0.1", **ca.settings(ca.member("server"))}
-        with t.server({**SETTINGS, **secure}) as server:
-            for line in ("grant ops rm /", "bind ops x509:CN=olga", "mode enforce"):
-                run_as(t, server.hosts, "access " + line)
-            for name, allowed in (("olga", True), ("eve", False)):
-                address = zkwire.TlsAddress(("127.0.0.1", port), ca.context(ca.client(name)))
-                t.eq("queued=" in zkwire.four_letters(address, "cons"), allowed, "cons for " + name)
-                with zkwire.Client(address) as c:
-                    t.eq(c.err("get", "/"), 0 if allowed else NOAUTH, "a read by " + name)
-
-
-def kazoo_in_a_chroot(t, server):
+def test_kazoo_in_a_chroot(t, server):
     from kazoo.client import KazooClient  # pylint: disable=import-outside-toplevel
     run_as(t, server.hosts, "access grant app all /t/fresh")
     client = KazooClient(server.hosts + "/t/fresh", timeout=40, auth_data=[("digest", "ann:secret")])
@@ -217,6 +206,35 @@ def kazoo_in_a_chroot(t, server):
     finally:
         client.stop()
         client.close()
+
+
+def test_pasted_files(t, new_server):
+    """Files as people save them."""
+    server = new_server
+    tool = Tool(t, server)
+    tool.fails(2, "line 2: the line has a no-break space", "--auth", ROOT, "access", "load", "-",
+               data="mode off\ngrant\xa0app r /\n".encode())
+    with tempfile.NamedTemporaryFile("w", buffering=1) as file:
+        file.write(ROOT + "\r\n \t\r\n\n")
+        t.ok("super:" in tool.must("--auth-file", file.name, "whoami"), "blank lines after a password")
+    with tempfile.NamedTemporaryFile("w", buffering=1) as file:
+        file.write(ROOT + " \n")
+        tool.fails(0, "ends with a blank", "--auth-file", file.name, "whoami")
+
+
+def test_certificates(t):
+    """Roles of certificates."""
+    with tempfile.TemporaryDirectory() as folder:
+        ca, port = pki.CA(folder), pandotest.free_port()
+        secure = {"secureClientPort": port, "secureClientPortAddress": "127.0.0.1", **ca.settings(ca.member("server"))}
+        with t.server({**SETTINGS, **secure}) as server:
+            for line in ("grant ops rm /", "bind ops x509:CN=olga", "mode enforce"):
+                run_as(t, server.hosts, "access " + line)
+            for name, allowed in (("olga", True), ("eve", False)):
+                address = zkwire.TlsAddress(("127.0.0.1", port), ca.context(ca.client(name)))
+                t.eq("queued=" in zkwire.four_letters(address, "cons"), allowed, "cons for " + name)
+                with zkwire.Client(address) as c:
+                    t.eq(c.err("get", "/"), 0 if allowed else NOAUTH, "a read by " + name)
 
 
 def metric(server, name):
@@ -232,7 +250,8 @@ def is_confined(t, server, what):
              "server %d %s" % (server.number, what))
 
 
-def ensemble(t):
+def test_ensemble(t):
+    """Roles survive restarts and snapshots."""
     small_log = {"stateIntervalMs": 20, "logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0}
     with Ensemble(t.server_class, settings={**SETTINGS, **small_log}, start=False) as e:
         for server in e:
@@ -263,30 +282,3 @@ def ensemble(t):
         for option, text in (("--check-data", ""), ("--dump-data", "grant app rwcda /t/app")):
             done = subprocess.run([late.path, option, late.data], stdout=subprocess.PIPE, text=True, check=False)
             t.ok(done.returncode == 0 and text in done.stdout, option)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("roles are pando's own")
-    runner = pandotest.Runner(options, server_class)
-
-    def standalone(t):
-        with t.server(SETTINGS) as server:
-            for part in (commands, keeper_probes, files, warnings, explanations, concurrent_changes, four_letters):
-                part(t, server)
-            if importlib.util.find_spec("kazoo"):
-                kazoo_in_a_chroot(t, server)
-            else:
-                print("# kazoo is not installed")
-
-    runner.run("the pando command, four-letter commands and kazoo", standalone)
-    with runner.server(SETTINGS) as server:
-        runner.run("files as people save them", pasted_files, server)
-    runner.run("roles of certificates", certificates)
-    runner.run("roles survive restarts and snapshots", ensemble)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,19 @@
-#!/usr/bin/env python3
 """A change of accounts or roles has the effect that was asked for, or says what stands in its way."""
 
 import pathlib
 import re
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from accounts import basic, client, password, store, token  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from logins import digest_id  # noqa: E402
-from teams import TeamServer  # noqa: E402
-from zkwire import NOAUTH, NODEEXISTS, OK  # noqa: E402
+import pki
+from accounts import basic, client, password, store, token
+from consul_cluster import b64
+from logins import digest_id
+from teams import TeamServer
+from zkwire import NOAUTH, NODEEXISTS, OK
+
+pytestmark = pytest.mark.needs("etcd")
 
 ROOT, NO_PASSWORD = "root:secret", {"no_password": True}
 
@@ -26,7 +24,7 @@ def file_with(s, text):
     return path
 
 
-def an_unchanged_password(t):
+def test_an_unchanged_password(t):
     s = TeamServer(t)
     with s.server:
         store(s.server, "user ann 1", password("old"), password("new"), token("x" * 20, "ci"))
@@ -44,7 +42,7 @@ def an_unchanged_password(t):
         t.eq(new.err("create", "/still-here"), OK, "the session goes on")
 
 
-def invisible_characters(t):
+def test_invisible_characters(t):
     s = TeamServer(t)
     with s.server:
         store(s.server, "user ann 1", password("pw "))
@@ -60,7 +58,7 @@ def grant(s, role, key, end):
                   perm={"permType": "READWRITE", "key": b64(key), "range_end": b64(end)})
 
 
-def closed_keys_in_every_mode(t):
+def test_closed_keys_in_every_mode(t):
     s = TeamServer(t)
     with s.server:
         s.run("access close")
@@ -94,7 +92,7 @@ def closed_keys_in_every_mode(t):
             t.eq(s.call("kv/put", other, key=b64(b"/other/d"), lease=shared).status, 403, "another's lease")
 
 
-def ranges_on_other_ports(t):
+def test_ranges_on_other_ports(t):
     s = TeamServer(t)
     with s.server:
         s.run("access close")
@@ -117,7 +115,7 @@ def ranges_on_other_ports(t):
             s.run("access load %s" % file_with(s, "mode off\nrange r " + line), "line 2", status=2)
 
 
-def common_names(t):
+def test_common_names(t):
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
         s = TeamServer(t, {**ca.settings(ca.member("server")), "etcdTls": "true", "etcdClientAuth": "want",
@@ -136,7 +134,7 @@ def common_names(t):
                 t.eq(s.writes(None, "a")[:3], [subject == "/CN=app"] * 2 + [False], subject)
 
 
-def the_super_users_name(t):
+def test_the_super_users_name(t):
     s = TeamServer(t)
     with s.server:
         t.ok(b"superDigest" in s.call("auth/user/add", ROOT, name="root", password="other").body, "etcd's port")
@@ -145,7 +143,7 @@ def the_super_users_name(t):
         s.run("user delete root", "stays valid")
 
 
-def computed_acls(t):
+def test_computed_acls(t):
     s = TeamServer(t)
     with s.server:
         old = s.team("solr")
@@ -162,7 +160,7 @@ def computed_acls(t):
         s.run("user passwd -g --keep-old --force solr")
 
 
-def who_is_shut_out(t):
+def test_who_is_shut_out(t):
     s = TeamServer(t)
     with s.server:
         s.run("user add -g idle")
@@ -179,16 +177,3 @@ def who_is_shut_out(t):
         s.run("user delete shop")
         s.run("team add other /shop", "the ACL of /shop may keep the team out",
               *(": %s/shop already holds" % at for at in ("", "/etcd", "/etcd/~", "/consul")))
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (an_unchanged_password, invisible_characters, closed_keys_in_every_mode,
-                 ranges_on_other_ports, common_names, the_super_users_name, computed_acls,
-                 who_is_shut_out):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

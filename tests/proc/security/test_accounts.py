@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Accounts: the commands, logins on the client port, and the ways to their hashes."""
 
 import json
@@ -6,22 +5,22 @@ import os
 import pathlib
 import socket
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from accounts import MARKING, PATH, basic, client, password, store, token  # noqa: E402
-from command import TOOL, pando  # noqa: E402
-from logins import digest_id  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
-from programs import Service  # noqa: E402
-from roles import ANN_HASH, SETTINGS, run_as  # noqa: E402
-from zkwire import NOAUTH, OK  # noqa: E402
+import pandotest
+import web
+import zkwire
+from accounts import MARKING, PATH, basic, client, password, store, token
+from command import TOOL, pando
+from logins import digest_id
+from pandotest import metric, wait_until
+from programs import Service
+from roles import ANN_HASH, SETTINGS, run_as
+from zkwire import NOAUTH, OK
+
+pytestmark = [pytest.mark.quick, pytest.mark.threads, pytest.mark.gate(stage="address")]
 
 UUID = "5f0c7a52-9d1e-4b38-a6c4-0e7d2b91f3a8"
 QUICK = {**SETTINGS, "loginFailureDelayMs": 0}
@@ -43,7 +42,7 @@ def admin(t, server, line, secret=None, status=0):
     return run_as(t, server.hosts, line, status)
 
 
-def passwords(t):
+def test_passwords(t):
     with t.server(QUICK) as server:
         t.ok("only the super user" in run_as(t, server.hosts, "user mode required", 7, None), "a stranger")
         store(server, "user ann 1", password("old"), mode="optional")
@@ -80,7 +79,7 @@ def passwords(t):
         t.eq(identities(server, "token:" + made), None, "a revoked token")
 
 
-def copies(t):
+def test_copies(t):
     """In another ensemble, a name begins again with its first generation."""
     with t.server(QUICK) as source:
         store(source, "user ann 2", password("pw"), "deleted bob 1", "user cat 1")
@@ -120,7 +119,7 @@ def copies(t):
             check(copy.start(), "an export")
 
 
-def mapping(t):
+def test_mapping(t):
     with t.server(QUICK) as server:
         before = client(server, "token:" + UUID)
         before.must("create", "/app", b"", [(31, "auth", "")])
@@ -140,7 +139,7 @@ def mapping(t):
         admin(t, server, "user add --no-password app", status=6)
 
 
-def requiring(t):
+def test_requiring(t):
     with t.server({**SETTINGS, "loginFailureDelayMs": 50, "enforce.auth.enabled": "true",
                    "enforce.auth.schemes": "digest"}) as server:
         warning = "any password is accepted on clientPort"
@@ -158,7 +157,7 @@ def requiring(t):
                    metric(server, "zk_pando_auth_delayed") > 0, "the throttle")
 
 
-def sessions(t):
+def test_sessions(t):
     with t.server(QUICK) as server:
         def resume(c):
             return server.client(session=c.session.id, password=c.session.password, timeout=600000)
@@ -184,7 +183,7 @@ def sessions(t):
         t.eq([server.client().err("exists", path) for path in ("/here", "/away")], [OK, OK], "nodes await the timeout")
 
 
-def many_logins(t):
+def test_many_logins(t):
     with t.server(QUICK) as server:
         store(server, *(line for n in range(33) for line in ("user u%d 1" % n, token(UUID + str(n), "t"))))
         c, logins = server.client(timeout=600000), [b"token:%s%d" % (UUID.encode(), n) for n in range(33)]
@@ -197,7 +196,7 @@ def many_logins(t):
                    "its end")
 
 
-def own_identities(t):
+def test_own_identities(t):
     with t.server(QUICK) as server:
         store(server, "user ann 1", password("secret"), password("next"), "user bob 1", password("bob"))
         ann = client(server, "ann:secret")
@@ -217,7 +216,7 @@ def own_identities(t):
                 t.eq([c.recv().err, c.recv().err], [OK, err], "in the order of Java's client")
 
 
-def the_unsalted_hash(t):
+def test_the_unsalted_hash(t):
     http = web.Port()
     with tempfile.NamedTemporaryFile("w", buffering=1) as key:
         key.write("5e" * 32 + "\n")
@@ -247,7 +246,7 @@ def the_unsalted_hash(t):
                  "the session's end is audited")
 
 
-def wrong_passwords(t):
+def test_wrong_passwords(t):
     with t.server({**SETTINGS, "loginFailureDelayMs": 60000}) as server:
         store(server, "user ann 1", password("new"), "user bob 1", password("bob"))
         made = admin(t, server, "user add --generate cat").strip()
@@ -268,7 +267,7 @@ def wrong_passwords(t):
         t.eq(identities(server, "cat:" + made), {"user:cat"}, "a generated password passes the guessers")
 
 
-def slow_hashes(t):
+def test_slow_hashes(t):
     """Measured in the server's CPU time, of which one hash takes most."""
     def cost(credentials, err):
         def ticks():
@@ -286,7 +285,7 @@ def slow_hashes(t):
         t.ok(many < 10 * one, "forty logins with two passwords cost %d ticks, and one %d" % (many, one))
 
 
-def side_doors(t):
+def test_side_doors(t):
     http, line = web.Port(), password("tulip")
     with tempfile.NamedTemporaryFile("w", buffering=1) as key:
         key.write("5e" * 32 + "\n")
@@ -325,7 +324,7 @@ def side_doors(t):
                  [True, True, False, False, False], "the logs")
 
 
-def a_revoked_client_ends(t):
+def test_a_revoked_client_ends(t):
     """The client reconnects by itself, and must not carry on in its session without a login."""
     for more in {}, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user"}:
         with t.server({**QUICK, **more}) as server:
@@ -344,7 +343,7 @@ def a_revoked_client_ends(t):
                 wait_until(lambda: root.err("children", "/l") != OK or not root.must("children", "/l"), "the release")
 
 
-def retry_during_a_rotation(t):
+def test_retry_during_a_rotation(t):
     http = web.Port()
     with t.server({**QUICK, "httpAddress": http.address}) as server:
         store(server, "user ann 1", password("old"), password("new"), token(UUID, "ci"), "user bob 1", password("bob"),
@@ -356,15 +355,3 @@ def retry_during_a_rotation(t):
         first = number("ann:old")
         t.eq([number("ann:new"), number("token:" + UUID)], [first, first], "an account's write is applied once")
         t.eq([number(who) - first for who in ("bob:bob", "eve:one", "eve:two", "eve:one")], [1, 2, 3, 2], "others")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (passwords, copies, mapping, requiring, side_doors, a_revoked_client_ends, retry_during_a_rotation,
-                 sessions, many_logins, own_identities, the_unsalted_hash, wrong_passwords, slow_hashes):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The audit log of real servers: what it records and what it must not, crashes, stuck outputs, and `pando audit`.
 
 Sanitizers run only the group `basic`. `recovery` has crashes and ensembles, and `full` mounts a filesystem.
@@ -6,7 +5,6 @@ Sanitizers run only the group `basic`. `recovery` has crashes and ensembles, and
 
 from __future__ import annotations
 
-import argparse
 import base64
 import collections
 import contextlib
@@ -21,26 +19,32 @@ import shutil
 import signal
 import ssl
 import subprocess
-import sys
 import tempfile
 from typing import Any
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import datadir  # noqa: E402
-import disks  # noqa: E402
-import ensemble  # noqa: E402
-import logins  # noqa: E402
-import exits  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import Runner, Server, wait_until  # noqa: E402
-from zkwire import ALL, NOAUTH, READ  # noqa: E402
+import built
+import command
+import datadir
+import disks
+import ensemble
+import exits
+import logins
+import pandotest
+import pki
+import web
+import zkwire
+from pandotest import Checks, Server, wait_until
+from variants import Variant
+from zkwire import ALL, NOAUTH, READ
+
+OPTIONS = {"group": "basic"}
+VARIANTS = [
+    Variant("plain", pytest.mark.quick, pytest.mark.threads, pytest.mark.gate(stage="thread")),
+    Variant("full", pytest.mark.no_asan, group="full"),
+    Variant("recovery", pytest.mark.no_asan, group="recovery"),
+]
 
 Line = dict[str, Any]
 KEY = "5e" * 32
@@ -89,12 +93,23 @@ def basic(credential: str) -> dict[str, str]:
     return {"Authorization": "Basic " + base64.b64encode(credential.encode()).decode()}
 
 
-def expect_lines(t: Runner, lines: list[Line], wanted: list[Line]) -> None:
+def expect_lines(t: Checks, lines: list[Line], wanted: list[Line]) -> None:
     for fields in wanted:
         t.eq(len(matching(lines, **fields)), 1, "lines with %r" % fields)
 
 
-def writes_and_refusals(t: Runner) -> None:
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    os.umask(0o077)
+    with tempfile.TemporaryDirectory(prefix="pando-audit-") as folder:
+        os.chdir(folder)
+        logins.write("audit.key", KEY + "\n")
+        yield
+
+
+@pytest.mark.when(group="basic")
+def test_writes_and_refusals(t: Checks) -> None:
+    """Writes, refusals and logins have lines without secrets."""
     port = web.Port()
     odd = '/a/"\\ \u00e9\u2028'
     keys = settings(httpAddress=port.address, minSessionTimeout=100, **{"znode.container.checkIntervalMs": 20})
@@ -193,14 +208,16 @@ def writes_and_refusals(t: Runner) -> None:
         previous = mac
 
 
-def certificates_and_sasl(t: Runner) -> None:
+@pytest.mark.when(group="basic")
+def test_certificates_and_sasl(t: Checks) -> None:
+    """Certificates, SASL and what the server does by itself."""
     ca, port = pki.CA(os.path.abspath("pki")), pandotest.free_port()
     https = web.Port(context=ca.context(ca.client("web")))
     keys = settings(secureClientPort=port, secureClientPortAddress="127.0.0.1", httpsAddress=https.address,
                     loginFailureDelayMs=0, backupDir=os.path.abspath("backups"), backupIntervalMs=1000,
                     **ca.settings(ca.member("server")))
     keys.update({"enforce.auth.enabled": "true", "enforce.auth.schemes": "x509"})
-    if t.options.sasl:
+    if built.features()["sasl"]:
         keys[logins.JAAS] = logins.write_users(ann="hush-ann")
     with t.server(keys) as server:
         with zkwire.Client(zkwire.TlsAddress(("127.0.0.1", port), ca.context(ca.client("app")))) as client:
@@ -210,9 +227,9 @@ def certificates_and_sasl(t: Runner) -> None:
         t.eq(https.get("/v1/nodes/a").status, 200, "HTTPS")
         with server.client() as client:
             client.call("get", "/a")
-        for user, password in (("ann", "hush-ann"), ("hush-ann", "ann")) if t.options.sasl else ():
+        for user, password in (("ann", "hush-ann"), ("hush-ann", "ann")) if built.features()["sasl"] else ():
             logins.login_result(server, user, password)
-        if t.options.sasl:
+        if built.features()["sasl"]:
             logins.write_users(ann="hush-ann", bob="hush-bob")
             with log_in(server, "x" * 300 + ":hush") as padded:
                 logins.log_in(padded, "bob", "hush-bob")
@@ -233,11 +250,13 @@ def certificates_and_sasl(t: Runner) -> None:
         *([{**login, "scheme": "sasl", "user": ["sasl:ann"]}, {**login, "scheme": "sasl", "result": "failure"},
            {**login, "scheme": "sasl", "user": ["sasl:bob", "digest:" + "x" * 241 + "..."]},
            {"event": "admin", "operation": "reloadJaas", "result": "success"}]
-          if t.options.sasl else [])])
+          if built.features()["sasl"] else [])])
     t.ok("hush" not in text, "no password")
 
 
-def transactions(t: Runner) -> None:
+@pytest.mark.when(group="basic")
+def test_transactions(t: Checks) -> None:
+    """Transactions and history queries."""
     with t.server(settings()) as server, server.client() as client:
         client.must("create_parents", "/a/b/c")
         client.must("create_parents", "/gone/too")
@@ -264,7 +283,9 @@ def transactions(t: Runner) -> None:
     t.ok("hush" not in text, "no operand of a comparison")
 
 
-def raised_counters(t: Runner) -> None:
+@pytest.mark.when(group="basic")
+def test_raised_counters(t: Checks) -> None:
+    """A raised counter has its line."""
     with t.server(settings()) as server, server.client() as client:
         client.must("multi", [("create", "/a"), ("raise", "/a", {"sequence": 7})])
         client.must("multi", [("raise", "/a", {"sequence": 9})])
@@ -279,80 +300,37 @@ def raised_counters(t: Runner) -> None:
         command.expect(t, verify("--first", "1", directory(server)), 0, "intact")
 
 
-def nothing_is_crowded_out(t: Runner) -> None:
-    with t.server(settings()) as server:
-        name = "n" * 7000
-        with log_in(server, name + ":hush") as client:
-            client.must("multi", [("create", "/%d" % i, {"acl": [(ALL, "auth", "")]}) for i in range(1000)])
-        command.expect(t, command.pando("-s", server.hosts, "--auth", "digest:" + ROOT, "access", "mode", "dry-run"), 0)
-        for _ in range(70):
-            log_in(server, ROOT).drop()
-        with server.client() as client:
-            for i in range(70):
-                client.call("get", "/missing%d" % i)
-            t.eq(client.err("get", "/0"), NOAUTH, "a refusal after many in a dry run")
-        server.word("srst")
-        server.terminate()
-        text = text_of(server)
-    t.ok(len(text) < 1500000, "a multi does not repeat long logins in full: %d bytes" % len(text))
-    expect_lines(t, lines_of(text), [
-        {"operation": "create", "znode": "/0", "user": ["digest:" + name]},
-        {"operation": "create", "znode": "/999", "user": ["digest:" + name[:249] + "..."]},
-        {"event": "denied", "znode": "/0", "result": "failure"},
-        {"event": "denied", "operation": None, "result": "dry_run"},
-        {"event": "admin", "operation": "srst"}])
+@pytest.mark.when(group="basic")
+def test_failing_disk(t: Checks) -> None:
+    """Writes are refused while a write or sync fails."""
+    keys = settings(unsafeNoFsync="no", audit_fileBytes=4096, audit_retainCount=100)
+    with t.server(keys, start=False) as server:
+        faults = disks.Faults(t, server.folder)
+        disks.spawn(server, faults.env)
+        with server.client() as client, server.client() as other:
+            for i, fault in enumerate(("sync /audit.log %d" % errno.EIO, "sync /checkpoint %d" % errno.EIO,
+                                       "write /audit.log %d" % errno.ENOSPC)):
+                other.must("multi", [("create", "/before%d" % i), ("create", "/trigger%d" % i)])
+                faults.set(fault)
+                zxid = other.call("delete", "/trigger%d" % i).zxid
+                wait_until(lambda: metric(server, "blocked"), "the failure")
+                t.ok(metric(server, "zxid") < zxid, "what is not synced does not count as durable")
+                other.must("delete", "/before%d" % i)
+                t.eq(client.err("create", "/after%d" % i), datadir.SYSTEMERROR, "a write that grows the tree")
+                faults.set("")
+                wait_until(lambda: client.err("create", "/after%d" % i) == 0, "writes to go on")
+        t.eq(server.terminate(), 0, "exit status")
+        t.eq(sorted(created(lines_of(text_of(server))).values()), [1] * 9, "a line for each create")
+        command.expect(t, verify("--first", "1", directory(server)), 0, "recorded gaps: 0")
 
 
 def created(lines: list[Line]) -> collections.Counter[str]:
     return collections.Counter(line["znode"] for line in matching(lines, operation="create", result="success"))
 
 
-def killed_under_load(t: Runner) -> None:
-    with t.server(settings(audit_fileBytes="64k", audit_retainCount=1000, stateIntervalMs=10)) as server:
-        acknowledged = set()
-        for life in range(6):
-            with server.client() as client:
-                paths = [["/%d-%d-%d" % (life, i, k) for k in range(3)] for i in range(600)]
-                client.send_bytes(b"".join(client.encode("multi", [("create", p) for p in three]) for three in paths))
-                for three in paths[:1 + life * 110]:
-                    t.eq(client.recv().err, 0, "a multi")
-                    acknowledged.update(three)
-                server.restart()
-        with server.client() as client:
-            tree = {"/" + name for name in client.must("children", "/")} - {"/zookeeper"}
-        server.terminate()
-        lines = lines_of(text_of(server))
-        t.ok(acknowledged <= tree, "acknowledged writes are in the tree")
-        t.ok(created(lines) == collections.Counter(tree), "each node has one line, and each line a node")
-        head = server.stderr().split("its head is ")[1].split()[0]
-        command.expect(t, verify("--head", head, "--first", "1", directory(server)), 0, "recorded gaps: 0")
-
-
-def fill_until_blocked(server: Server) -> None:
-    """Creates nodes until the server refuses one. A write that waits first must not wait for ever."""
-    with server.client() as client:
-        names = iter(range(1 << 30))
-        error = wait_until(lambda: client.err("create", "/%d" % next(names)), "a refusal", pause=0.001)
-    assert error == datadir.SYSTEMERROR, error
-
-
-class Unread:
-    """A server whose standard error is a pipe that nobody reads until asked to."""
-
-    def __init__(self, server: Server) -> None:
-        self.server = server
-        self.process = server.process = exits.ServerProcess(server.command(), str, stderr=subprocess.PIPE)
-        assert self.process.stderr is not None
-        fcntl.fcntl(self.process.stderr, fcntl.F_SETPIPE_SZ, 16384)
-        wait_until(server.probe, "the start")
-
-    def read(self) -> pandotest.Output:
-        self.server.output = pandotest.Output(self.process.stderr)
-        self.server.history.append(self.server.output)
-        return self.server.output
-
-
-def stuck_standard_error(t: Runner) -> None:
+@pytest.mark.when(group="basic")
+def test_stuck_standard_error(t: Checks) -> None:
+    """A stuck standard error holds growth only, and not the stop."""
     keys = settings(audit_output="stderr", audit_bufferBytes="64k")
     with t.server(keys, port=pandotest.free_port(), start=False) as server:
         unread = Unread(server)
@@ -387,7 +365,108 @@ def stuck_standard_error(t: Runner) -> None:
     command.expect(t, verify("--stream", "--first", "1", logins.write("captured", text)), 0, "intact")
 
 
-def failing_file(t: Runner) -> None:
+def fill_until_blocked(server: Server) -> None:
+    """Creates nodes until the server refuses one. A write that waits first must not wait for ever."""
+    with server.client() as client:
+        names = iter(range(1 << 30))
+        error = wait_until(lambda: client.err("create", "/%d" % next(names)), "a refusal", pause=0.001)
+    assert error == datadir.SYSTEMERROR, error
+
+
+class Unread:
+    """A server whose standard error is a pipe that nobody reads until asked to."""
+
+    def __init__(self, server: Server) -> None:
+        self.server = server
+        self.process = server.process = exits.ServerProcess(server.command(), str, stderr=subprocess.PIPE)
+        assert self.process.stderr is not None
+        fcntl.fcntl(self.process.stderr, fcntl.F_SETPIPE_SZ, 16384)
+        wait_until(server.probe, "the start")
+
+    def read(self) -> pandotest.Output:
+        self.server.output = pandotest.Output(self.process.stderr)
+        self.server.history.append(self.server.output)
+        return self.server.output
+
+
+@pytest.mark.when(group="basic")
+def test_flood_and_tampering(t: Checks) -> None:
+    """A flood is counted, and tampering is found."""
+    with t.server(settings(audit_fileBytes=4096, audit_retainCount=4)) as server, server.client() as client:
+        client.must("create", "/closed", acl=[(ALL, "ip", "192.0.2.1")])
+        for i in range(120):
+            client.must("create", "/%d" % i)
+        for _ in range(2):
+            client.send_bytes(b"".join(client.encode(name, "/closed") for name in ("get", "set") for _ in range(250)))
+            t.eq({client.recv().err for _ in range(500)}, {NOAUTH}, "refusals")
+        wait_until(lambda: metric(server, "zxid") >= client.call("ping").zxid, "a sync")
+        status, head = command.pando("-s", server.hosts, "audit", "head")
+        t.eq(status, 0, "pando audit head")
+        command.expect(t, verify("--head", head, directory(server)), 0, "intact")
+        server.terminate()
+        t.eq([line.get("count") for line in matching(lines_of(text_of(server)), event="denied")],
+             [None, None, 499, 499], "lines of the flood")
+        files = sorted(glob.glob(directory(server) + "/*.log"))
+        t.eq(len(files), 5, "files that are kept")
+        command.expect(t, verify("--first", "1", *files), 1, "removed: seq 1 to")
+        command.expect(t, verify(*files[:1], *files[2:]), 1, files[2] + ":1: removed")
+        command.expect(t, verify("--head", head, *files[:2]), 1, "truncated")
+        logins.write(files[1], pki.read(files[1]).decode().replace("127.0.0.1", "127.0.0.2", 1))
+        command.expect(t, verify("--head", head, directory(server)), 1, files[1] + ":2: changed")
+
+
+@pytest.mark.when(group="recovery")
+def test_nothing_is_crowded_out(t: Checks) -> None:
+    """Long logins and floods of one kind hide nothing else."""
+    with t.server(settings()) as server:
+        name = "n" * 7000
+        with log_in(server, name + ":hush") as client:
+            client.must("multi", [("create", "/%d" % i, {"acl": [(ALL, "auth", "")]}) for i in range(1000)])
+        command.expect(t, command.pando("-s", server.hosts, "--auth", "digest:" + ROOT, "access", "mode", "dry-run"), 0)
+        for _ in range(70):
+            log_in(server, ROOT).drop()
+        with server.client() as client:
+            for i in range(70):
+                client.call("get", "/missing%d" % i)
+            t.eq(client.err("get", "/0"), NOAUTH, "a refusal after many in a dry run")
+        server.word("srst")
+        server.terminate()
+        text = text_of(server)
+    t.ok(len(text) < 1500000, "a multi does not repeat long logins in full: %d bytes" % len(text))
+    expect_lines(t, lines_of(text), [
+        {"operation": "create", "znode": "/0", "user": ["digest:" + name]},
+        {"operation": "create", "znode": "/999", "user": ["digest:" + name[:249] + "..."]},
+        {"event": "denied", "znode": "/0", "result": "failure"},
+        {"event": "denied", "operation": None, "result": "dry_run"},
+        {"event": "admin", "operation": "srst"}])
+
+
+@pytest.mark.when(group="recovery")
+def test_killed_under_load(t: Checks) -> None:
+    """Kill -9 under load leaves each write exactly once."""
+    with t.server(settings(audit_fileBytes="64k", audit_retainCount=1000, stateIntervalMs=10)) as server:
+        acknowledged = set()
+        for life in range(6):
+            with server.client() as client:
+                paths = [["/%d-%d-%d" % (life, i, k) for k in range(3)] for i in range(600)]
+                client.send_bytes(b"".join(client.encode("multi", [("create", p) for p in three]) for three in paths))
+                for three in paths[:1 + life * 110]:
+                    t.eq(client.recv().err, 0, "a multi")
+                    acknowledged.update(three)
+                server.restart()
+        with server.client() as client:
+            tree = {"/" + name for name in client.must("children", "/")} - {"/zookeeper"}
+        server.terminate()
+        lines = lines_of(text_of(server))
+        t.ok(acknowledged <= tree, "acknowledged writes are in the tree")
+        t.ok(created(lines) == collections.Counter(tree), "each node has one line, and each line a node")
+        head = server.stderr().split("its head is ")[1].split()[0]
+        command.expect(t, verify("--head", head, "--first", "1", directory(server)), 0, "recorded gaps: 0")
+
+
+@pytest.mark.when(group="recovery")
+def test_failing_file(t: Checks) -> None:
+    """Lines that a failing file did not take are recovered."""
     with t.server(settings(audit_fileBytes=4096, audit_retainCount=100, stateIntervalMs=10)) as server:
         with server.client() as writer, server.client() as other:
             other.must("create", "/old")
@@ -409,68 +488,11 @@ def failing_file(t: Runner) -> None:
         command.expect(t, verify(directory(server) + "/audit-0.log", current), 0, "recorded gaps: 0")
 
 
-def failing_disk(t: Runner) -> None:
-    keys = settings(unsafeNoFsync="no", audit_fileBytes=4096, audit_retainCount=100)
-    with t.server(keys, start=False) as server:
-        faults = disks.Faults(t, server.folder)
-        disks.spawn(server, faults.env)
-        with server.client() as client, server.client() as other:
-            for i, fault in enumerate(("sync /audit.log %d" % errno.EIO, "sync /checkpoint %d" % errno.EIO,
-                                       "write /audit.log %d" % errno.ENOSPC)):
-                other.must("multi", [("create", "/before%d" % i), ("create", "/trigger%d" % i)])
-                faults.set(fault)
-                zxid = other.call("delete", "/trigger%d" % i).zxid
-                wait_until(lambda: metric(server, "blocked"), "the failure")
-                t.ok(metric(server, "zxid") < zxid, "what is not synced does not count as durable")
-                other.must("delete", "/before%d" % i)
-                t.eq(client.err("create", "/after%d" % i), datadir.SYSTEMERROR, "a write that grows the tree")
-                faults.set("")
-                wait_until(lambda: client.err("create", "/after%d" % i) == 0, "writes to go on")
-        t.eq(server.terminate(), 0, "exit status")
-        t.eq(sorted(created(lines_of(text_of(server))).values()), [1] * 9, "a line for each create")
-        command.expect(t, verify("--first", "1", directory(server)), 0, "recorded gaps: 0")
+@pytest.mark.when(group="recovery")
+def test_reserve_of_one_member(t: Checks) -> None:
+    """A member that has reached its reserve refuses writes, and its probes tell.
 
-
-def own_disk_is_full(t: Runner) -> None:
-    with disks.small_disk(1) as disk, t.server(settings(audit_dir=disk)) as server:
-        ballast = disks.take_room(disk, 16384)
-        fill_until_blocked(server)
-        wait_until(lambda: "No space left" in server.stderr(), "the reason")
-        with server.client() as client:
-            client.must("delete", "/0")
-            server.kill9()
-        server.start()  # with a torn line, and still without space
-        os.unlink(ballast)
-        with server.client() as client:
-            wait_until(lambda: client.err("create", "/0") == 0, "writes to go on")
-            tree = ["/" + name for name in client.must("children", "/") if name != "zookeeper"]
-        server.terminate()
-        t.eq(created(lines_of(pki.read(disk + "/audit.log").decode())), collections.Counter(tree + ["/0"]), "the lines")
-        command.expect(t, verify("--first", "1", disk), 0, "recorded gaps: 0")
-
-
-def shared_disk_is_full(t: Runner) -> None:
-    keys = settings(logSegmentBytes="2M", diskReserveBytes="8M")
-    with disks.small_disk(32) as disk, t.server(keys, folder=disk) as server, server.client() as client:
-        client.must("create", "/old")
-        wait_until(lambda: metric(server, "zxid") >= client.call("ping").zxid, "a sync")
-        ballast = disks.take_room(disk, 1 << 20)
-        size = len(text_of(server))
-        client.must("delete", "/old")
-        wait_until(lambda: metric(server, "errors") or len(text_of(server)) > size, "the line of the delete")
-        t.eq(len(text_of(server)), size, "the log leaves the reserve to the data")
-        wait_until(lambda: pandotest.metric(server, "zk_pando_disk_full"), "the full disk")
-        t.eq(client.err("create", "/new"), datadir.SYSTEMERROR, "growth is refused, and does not wait")
-        command.expect(t, command.pando("-s", server.hosts, "status"), 11, "are refused")
-        os.unlink(ballast)
-        wait_until(lambda: server.word("isro") == "rw", "the probes to recover")
-        wait_until(lambda: matching(lines_of(text_of(server)), operation="delete", znode="/old"), "the line")
-        server.terminate()
-        command.expect(t, verify("--first", "1", directory(server)), 0, "recorded gaps: 0")
-
-
-def reserve_of_one_member(t: Runner) -> None:
-    """The other two have space, so the ensemble as a whole refuses nothing."""
+    The other two have space, so the ensemble as a whole refuses nothing."""
     port = web.Port()
     with ensemble.Ensemble(t.server_class, settings=settings(), start=False) as members:
         full = members[3]
@@ -497,36 +519,9 @@ def reserve_of_one_member(t: Runner) -> None:
         wait_until(lambda: "request refused: the audit log" in full.stderr(), "the server to say why")
 
 
-def other_data(t: Runner) -> None:
-    def offline(server: Server, *words: str) -> None:
-        subprocess.run([server.path, *words], check=True, capture_output=True, timeout=zkwire.PATIENCE)
-
-    def write_and_stop(server: Server, path: str) -> None:
-        wait_until(server.probe, "the start")
-        with server.client() as client:
-            client.must("create", path)
-        server.terminate()
-
-    with ensemble.Ensemble(t.server_class, settings=settings()) as members:
-        leader = members.wait_whole()
-        command.expect(t, command.pando("-s", leader.hosts, "--auth", "digest:" + ROOT, "backup", "old"), 0)
-        write_and_stop(leader, "/first")
-        for member in members.others(leader):
-            member.kill9()
-        with t.server(settings(serverId=leader.number), start=False) as server:
-            server.data = leader.data
-            offline(server, "--no-wait", "--new-ensemble", server.data)
-            write_and_stop(leader.start(), "/forced")
-            offline(server, "--set-aside", server.data)
-            offline(server, "--data", server.data, "--restore", "old", "--no-wait")
-            write_and_stop(server.start(), "/restored")
-        lines = lines_of(text_of(leader))
-        t.eq([line.get("znode", "new") for line in lines if line["operation"] in ("create", "newData")],
-             ["/first", "new", "/forced", "new", "/restored"], "the writes, and where other data began")
-        command.expect(t, verify("--first", "1", directory(leader)), 0, "intact")
-
-
-def hung_disk(t: Runner) -> None:
+@pytest.mark.when(group="recovery")
+def test_hung_disk(t: Checks) -> None:
+    """A leader's hung disk stops neither the ensemble nor a backup."""
     with ensemble.Ensemble(t.server_class, settings=settings(stateIntervalMs=10)) as members:
         leader = members.wait_whole()
         current = directory(leader) + "/audit.log"
@@ -552,31 +547,9 @@ def hung_disk(t: Runner) -> None:
         t.ok(all('"/during"' in text_of(member) for member in members.others(leader)), "the others have the write")
 
 
-def flood_and_tampering(t: Runner) -> None:
-    with t.server(settings(audit_fileBytes=4096, audit_retainCount=4)) as server, server.client() as client:
-        client.must("create", "/closed", acl=[(ALL, "ip", "192.0.2.1")])
-        for i in range(120):
-            client.must("create", "/%d" % i)
-        for _ in range(2):
-            client.send_bytes(b"".join(client.encode(name, "/closed") for name in ("get", "set") for _ in range(250)))
-            t.eq({client.recv().err for _ in range(500)}, {NOAUTH}, "refusals")
-        wait_until(lambda: metric(server, "zxid") >= client.call("ping").zxid, "a sync")
-        status, head = command.pando("-s", server.hosts, "audit", "head")
-        t.eq(status, 0, "pando audit head")
-        command.expect(t, verify("--head", head, directory(server)), 0, "intact")
-        server.terminate()
-        t.eq([line.get("count") for line in matching(lines_of(text_of(server)), event="denied")],
-             [None, None, 499, 499], "lines of the flood")
-        files = sorted(glob.glob(directory(server) + "/*.log"))
-        t.eq(len(files), 5, "files that are kept")
-        command.expect(t, verify("--first", "1", *files), 1, "removed: seq 1 to")
-        command.expect(t, verify(*files[:1], *files[2:]), 1, files[2] + ":1: removed")
-        command.expect(t, verify("--head", head, *files[:2]), 1, "truncated")
-        logins.write(files[1], pki.read(files[1]).decode().replace("127.0.0.1", "127.0.0.2", 1))
-        command.expect(t, verify("--head", head, directory(server)), 1, files[1] + ":2: changed")
-
-
-def every_member_records(t: Runner) -> None:
+@pytest.mark.when(group="recovery")
+def test_every_member_records(t: Checks) -> None:
+    """Every member records every write, and a snapshot as a gap."""
     keys = settings(reconfigEnabled="true", logSegmentBytes="2M", logRetainBytes=0, stateIntervalMs=10)
     with ensemble.Ensemble(t.server_class, settings=keys) as members:
         leader = members.wait_whole()
@@ -613,7 +586,40 @@ def every_member_records(t: Runner) -> None:
             command.expect(t, verify("--first", "1", directory(member)), 0)
 
 
-def bad_configuration(t: Runner) -> None:
+@pytest.mark.when(group="recovery")
+def test_other_data(t: Checks) -> None:
+    """The chain goes on after --new-ensemble and --restore."""
+    def offline(server: Server, *words: str) -> None:
+        subprocess.run([server.path, *words], check=True, capture_output=True, timeout=zkwire.PATIENCE)
+
+    def write_and_stop(server: Server, path: str) -> None:
+        wait_until(server.probe, "the start")
+        with server.client() as client:
+            client.must("create", path)
+        server.terminate()
+
+    with ensemble.Ensemble(t.server_class, settings=settings()) as members:
+        leader = members.wait_whole()
+        command.expect(t, command.pando("-s", leader.hosts, "--auth", "digest:" + ROOT, "backup", "old"), 0)
+        write_and_stop(leader, "/first")
+        for member in members.others(leader):
+            member.kill9()
+        with t.server(settings(serverId=leader.number), start=False) as server:
+            server.data = leader.data
+            offline(server, "--no-wait", "--new-ensemble", server.data)
+            write_and_stop(leader.start(), "/forced")
+            offline(server, "--set-aside", server.data)
+            offline(server, "--data", server.data, "--restore", "old", "--no-wait")
+            write_and_stop(server.start(), "/restored")
+        lines = lines_of(text_of(leader))
+        t.eq([line.get("znode", "new") for line in lines if line["operation"] in ("create", "newData")],
+             ["/first", "new", "/forced", "new", "/restored"], "the writes, and where other data began")
+        command.expect(t, verify("--first", "1", directory(leader)), 0, "intact")
+
+
+@pytest.mark.when(group="recovery")
+def test_bad_configuration(t: Checks) -> None:
+    """A bad configuration is refused."""
     def refuses(keys: dict[str, object], text: str) -> None:
         with t.server(keys, port=pandotest.free_port(), start=False) as server:
             server.spawn()
@@ -626,43 +632,43 @@ def bad_configuration(t: Runner) -> None:
         refuses(settings(audit_dir=directory(first)), "another server uses")
 
 
-GROUPS = {
-    "basic": [("writes, refusals and logins have lines without secrets", writes_and_refusals),
-              ("certificates, SASL and what the server does by itself", certificates_and_sasl),
-              ("transactions and history queries", transactions),
-              ("a raised counter has its line", raised_counters),
-              ("writes are refused while a write or sync fails", failing_disk),
-              ("a stuck standard error holds growth only, and not the stop", stuck_standard_error),
-              ("a flood is counted, and tampering is found", flood_and_tampering)],
-    "recovery": [("long logins and floods of one kind hide nothing else", nothing_is_crowded_out),
-                 ("kill -9 under load leaves each write exactly once", killed_under_load),
-                 ("lines that a failing file did not take are recovered", failing_file),
-                 ("a member that has reached its reserve refuses writes, and its probes tell", reserve_of_one_member),
-                 ("a leader's hung disk stops neither the ensemble nor a backup", hung_disk),
-                 ("every member records every write, and a snapshot as a gap", every_member_records),
-                 ("the chain goes on after --new-ensemble and --restore", other_data),
-                 ("a bad configuration is refused", bad_configuration)],
-    "full": [("a full disk of its own loses no line", own_disk_is_full),
-             ("on the data's disk it leaves the reserve alone", shared_disk_is_full)],
-}
+@pytest.mark.when(group="full")
+def test_own_disk_is_full(t: Checks) -> None:
+    """A full disk of its own loses no line."""
+    with disks.small_disk(1) as disk, t.server(settings(audit_dir=disk)) as server:
+        ballast = disks.take_room(disk, 16384)
+        fill_until_blocked(server)
+        wait_until(lambda: "No space left" in server.stderr(), "the reason")
+        with server.client() as client:
+            client.must("delete", "/0")
+            server.kill9()
+        server.start()  # with a torn line, and still without space
+        os.unlink(ballast)
+        with server.client() as client:
+            wait_until(lambda: client.err("create", "/0") == 0, "writes to go on")
+            tree = ["/" + name for name in client.must("children", "/") if name != "zookeeper"]
+        server.terminate()
+        t.eq(created(lines_of(pki.read(disk + "/audit.log").decode())), collections.Counter(tree + ["/0"]), "the lines")
+        command.expect(t, verify("--first", "1", disk), 0, "recorded gaps: 0")
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--group", choices=GROUPS, default="basic")
-    parser.add_argument("--module", help="faulty_disk.so, for the group basic")
-    parser.add_argument("--sasl", action="store_true", help="the server has SASL")
-
-
-def main() -> None:
-    runner = Runner(*pandotest.arguments(__doc__, add_options))
-    os.umask(0o077)
-    with tempfile.TemporaryDirectory(prefix="pando-audit-") as folder:
-        os.chdir(folder)
-        logins.write("audit.key", KEY + "\n")
-        for name, test in GROUPS[runner.options.group]:
-            runner.run(name, test)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(group="full")
+def test_shared_disk_is_full(t: Checks) -> None:
+    """On the data's disk it leaves the reserve alone."""
+    keys = settings(logSegmentBytes="2M", diskReserveBytes="8M")
+    with disks.small_disk(32) as disk, t.server(keys, folder=disk) as server, server.client() as client:
+        client.must("create", "/old")
+        wait_until(lambda: metric(server, "zxid") >= client.call("ping").zxid, "a sync")
+        ballast = disks.take_room(disk, 1 << 20)
+        size = len(text_of(server))
+        client.must("delete", "/old")
+        wait_until(lambda: metric(server, "errors") or len(text_of(server)) > size, "the line of the delete")
+        t.eq(len(text_of(server)), size, "the log leaves the reserve to the data")
+        wait_until(lambda: pandotest.metric(server, "zk_pando_disk_full"), "the full disk")
+        t.eq(client.err("create", "/new"), datadir.SYSTEMERROR, "growth is refused, and does not wait")
+        command.expect(t, command.pando("-s", server.hosts, "status"), 11, "are refused")
+        os.unlink(ballast)
+        wait_until(lambda: server.word("isro") == "rw", "the probes to recover")
+        wait_until(lambda: matching(lines_of(text_of(server)), operation="delete", znode="/old"), "the line")
+        server.terminate()
+        command.expect(t, verify("--first", "1", directory(server)), 0, "recorded gaps: 0")

@@ -1,29 +1,33 @@
-#!/usr/bin/env python3
-"""Five callers against every call of every port, with accounts required. With --real, etcd and Consul must give the
-same answers, except where a row says what they give instead.
+"""Five callers against every call of every port, with accounts required. In the variant real, etcd and Consul must give
+the same answers, except where a row says what they give instead.
 
 A row has an answer for each caller: none, wrong, revoked, read-only, owner."""
 
 import contextlib
 import json
-import os
-import sys
 import tempfile
 import uuid
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import apps  # noqa: E402
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from accounts import basic, password, store, token  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from roles import SETTINGS, run_as  # noqa: E402
+import apps
+import consul_cluster
+import etcd_cluster
+import pandotest
+import web
+import zkwire
+from accounts import basic, password, store, token
+from grpc_wire import Connection, decode, framed
+from pandotest import wait_until
+from roles import SETTINGS, run_as
+from variants import Variant
+
+OPTIONS = {"real": False}  # ask etcd and Consul
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain"),
+    Variant("real", pytest.mark.apps, real=True),
+]
 
 NAMES = ("revoked", "reader", "owner")
 LOGINS = (None, "owner:typo", "revoked:pw", "reader:pw", "owner:pw")
@@ -119,7 +123,7 @@ def etcd_call(c, method, request, secret=None):
     return next((name for part, name in ETCD_ERRORS.items() if part in text), text.split(" ")[-1] or "ok"), reply
 
 
-def etcd(t):
+def test_etcd(t):
     port = web.Port()
     with real_etcd(t) if t.options.real else pandod(t, "etcdAddress", port, "/etcd") as (server, revoke), \
             Connection(server.gateway if t.options.real else port) as c:
@@ -185,7 +189,7 @@ def real_consul(_t):
             server.kill()
 
 
-def consul(t):
+def test_consul(t):
     port = web.Port()
     with real_consul(t) if t.options.real else pandod(t, "consulAddress", port, "/consul") as (server, revoke):
         def call(name, method, path, body):
@@ -233,7 +237,9 @@ def v1_call(port, headers, method, path):
         return reply.status
 
 
-def own_ports(t):
+@pytest.mark.when(real=False)
+def test_own_ports(t):
+    """The client port and /v1."""
     port = web.Port()
     with pandod(t, "httpAddress", port, "/app") as (server, revoke):
         opened = [port.request("POST", "/v1/session", {**basic(login), **JSON}, '{"ttl": "600s"}')
@@ -249,17 +255,3 @@ def own_ports(t):
             more = session if path.split("/")[0] in ("session", "locks", "elections") else {}
             judge(t, method + " " + path, [v1_call(port, {**basic(login), **more}, method, path) for login in LOGINS],
                   "401 401 401 " + row)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--real", action="store_true", help="ask etcd and Consul")))
-    runner.run("etcd", etcd)
-    runner.run("Consul", consul)
-    if not runner.options.real:
-        runner.run("the client port and /v1", own_ports)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Logins on the wire, in the log and in the pando command; Kerberos is in interop/test_sasl.py. With --zookeeper,
 the cases about the wire run against ZooKeeper, which is where their expectations come from."""
 
@@ -6,21 +5,30 @@ import os
 import resource
 import signal
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import pando  # noqa: E402
-from logins import (JAAS, LOGIN_REQUIRED, SASL, SUPER_DIGEST, digest_id, log_in, login_result,  # noqa: E402
-                    sasl_step, write, write_users)
-from pandotest import metric  # noqa: E402
-from zkwire import ALL, AUTHFAILED, INVALIDACL, NOAUTH, NONODE, OK  # noqa: E402
+import command
+import pandotest
+import zkwire
+from command import pando
+from logins import (
+    JAAS,
+    LOGIN_REQUIRED,
+    SASL,
+    SUPER_DIGEST,
+    digest_id,
+    log_in,
+    login_result,
+    sasl_step,
+    write,
+    write_users,
+)
+from pandotest import metric
+from zkwire import ALL, AUTHFAILED, INVALIDACL, NOAUTH, NONODE, OK
+
+pytestmark = pytest.mark.needs("sasl")
 
 PROVIDER = "org.apache.zookeeper.server.auth.%sAuthenticationProvider"
 
@@ -38,7 +46,17 @@ def logged(server, text):
     return server.output.wait_line(lambda line: text in line, zkwire.PATIENCE) is not None
 
 
-def identities(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    os.umask(0o077)
+    signal.signal(signal.SIGQUIT, signal.SIG_DFL)  # a shell's background job inherits it ignored
+    with tempfile.TemporaryDirectory(prefix="pando-logins-") as folder:
+        os.chdir(folder)
+        yield
+
+
+def test_identities(t):
+    """SASL identities and superusers."""
     with sasl_server(t, **{"superUser": "admin", "SASLAuthenticationProvider.superPassword": "hush-new"}) as server, \
             server.client() as ann, server.client() as other, server.client() as admin, server.client() as named_super:
         err, token = log_in(ann, "ann", "hush-ann", act_as="admin")
@@ -58,7 +76,8 @@ def identities(t):
         t.eq(other.err("auth", "sasl", b"ann"), AUTHFAILED, "addauth cannot claim the scheme")
 
 
-def required(t):
+def test_required(t):
+    """A request before a required login."""
     with sasl_server(t, sessionRequireClientSASLAuth="true", allowSaslFailedClients="true") as server, \
             server.client() as ann:
         log_in(ann, "ann", "hush-ann")
@@ -77,13 +96,15 @@ def required(t):
             t.ok(logged(server, "request before the required login"), "logged")
 
 
-def failed_clients_may_stay(t):
+def test_failed_clients_may_stay(t):
+    """allowSaslFailedClients."""
     with sasl_server(t, allowSaslFailedClients="true") as server, server.client() as client:
         t.eq(log_in(client, "ann", "guess"), (OK, None), "no error and no proof")
         t.eq(client.must("who_am_i"), [("ip", "127.0.0.1")], "no identity")
 
 
-def digest_settings(t):
+def test_digest_settings(t):
+    """digestAlg, enforce.auth and ensembleAuthName."""
     settings = {"DigestAuthenticationProvider.digestAlg": "SHA3-256", SUPER_DIGEST: digest_id("super:s", "sha3_256"),
                 "enforce.auth.enabled": "true", "enforce.auth.schemes": "digest",
                 "authProvider.1": PROVIDER % "Ensemble", "ensembleAuthName": "blue, green"}
@@ -103,14 +124,40 @@ def digest_settings(t):
         t.eq(metric(server, "zk_ensemble_auth_fail"), 1, "counted")
 
 
-def digest_off(t):
+def test_digest_off(t):
+    """The digest scheme turned off."""
     with t.server({"DigestAuthenticationProvider.enabled": "false"}) as server, server.client() as client:
         t.eq(client.err("create", "/a", b"", [(ALL, "digest", digest_id("a:b"))]), INVALIDACL, "an ACL")
         t.eq(client.must("who_am_i"), [("ip", "127.0.0.1")], "identities")
         t.eq(client.err("auth", "digest", b"a:b"), AUTHFAILED, "addauth")
 
 
-def failures(t):
+@pytest.mark.when(zookeeper=False)
+def test_import_with_two_logins(t):
+    """Import with a login for each side."""
+    admin = ("--sasl-user", "admin", "--sasl-password-file", write("admin.password", "hush-admin"))
+    as_ann = ("--source-sasl-user", "ann", "--source-sasl-password-file", write("ann.password", "hush-ann"))
+    owner = "digest:owner:hush"
+    with t.server() as plain, sasl_server(t, sessionRequireClientSASLAuth="true", superUser="admin") as closed:
+        def check(server, words, status, *texts, **variables):
+            command.expect(t, command.pando("-s", server.hosts, *words, **variables), status, *texts)
+
+        check(plain, ("create", "/open"), 0)
+        check(plain, ("--auth", owner, "create", "/owned", "", "auth::cdrwa"), 0)
+        check(closed, (*admin, "import", plain.hosts, "/open"), 7, "use --plain-source if it is open")
+        check(closed, ("import", "--plain-source", plain.hosts, "/open"), 0, "verified", PANDO_SASL_USER="admin",
+              PANDO_SASL_PASSWORD_FILE=admin[-1])
+        check(closed, (*admin, "--auth", owner, "import", "--plain-source", plain.hosts, "/owned"), 7, "--source-*")
+        for option in ("--source-auth", owner), ("--source-auth-file", write("owner.auth", owner)):
+            check(closed, (*admin, "import", "--resume", *option, plain.hosts, "/owned"), 0, "verified")
+        check(plain, ("import", "--resume", *as_ann, closed.hosts, "/open"), 0, "verified")
+        check(plain, ("import", *as_ann[:-1], admin[-1], closed.hosts, "/open"), 7, "--source-*")
+        check(plain, ("import", *as_ann[:2], closed.hosts), 2, "--source-sasl-user and --source-sasl-password-file go")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_failures(t):
+    """Failed logins are counted, logged and slowed down."""
     with sasl_server(t, loginFailureDelayMs="200", **{SUPER_DIGEST: digest_id("super:hush")}) as server, \
             server.client() as guesser, server.client() as bystander:
         t.eq(login_result(server, "an\x1bn", "hush-guess"), AUTHFAILED, "a name with an escape character")
@@ -134,7 +181,9 @@ def failures(t):
         t.ok("hush" not in server.stderr(), "no password in the log")
 
 
-def digest_logins_do_not_queue(t):
+@pytest.mark.when(zookeeper=False)
+def test_digest_logins_do_not_queue(t):
+    """Ordinary digest logins do not wait for those."""
     with t.server({"loginFailureDelayMs": "60000", SUPER_DIGEST: digest_id("super:hush")}) as server, \
             server.client() as guesser, server.client() as ann:
         for guess in (b"super:a", b"super:b", b"super:c", b"super:", b"super"):  # the fifth starts a pause
@@ -142,19 +191,6 @@ def digest_logins_do_not_queue(t):
         for user in (b"ann", b"sup", b"superb"):
             ann.must("auth", "digest", user + b":hush")
         t.eq([metric(server, "zk_pando_auth_" + name) for name in ("failed", "delayed")], [5, 0], "failed and delayed")
-
-
-def reloading(t):
-    with sasl_server(t) as server, server.client() as ann:
-        log_in(ann, "ann", "hush-ann")
-        write_users(bob="hush-bob")
-        t.eq([login_result(server, *who) for who in (("bob", "hush-bob"), ("ann", "hush-ann"))], [OK, AUTHFAILED],
-             "the new users")
-        t.ok(("sasl", "ann") in ann.must("who_am_i"), "a connection keeps its identity")
-        write("jaas.conf", 'Server { m required user_eve="hush-eve')
-        t.eq(login_result(server, "bob", "hush-bob"), OK, "after a bad edit")
-        t.ok(logged(server, "keeping the previous SASL logins: %s:1:" % os.path.abspath("jaas.conf")), "the log")
-        t.ok("hush" not in server.stderr(), "has no password")
 
 
 def command_line(pid):
@@ -169,7 +205,24 @@ def dumps_core(process):
     return os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT).si_code == os.CLD_DUMPED
 
 
-def secrets(t):
+@pytest.mark.when(zookeeper=False)
+def test_reloading(t):
+    """The JAAS file is read again."""
+    with sasl_server(t) as server, server.client() as ann:
+        log_in(ann, "ann", "hush-ann")
+        write_users(bob="hush-bob")
+        t.eq([login_result(server, *who) for who in (("bob", "hush-bob"), ("ann", "hush-ann"))], [OK, AUTHFAILED],
+             "the new users")
+        t.ok(("sasl", "ann") in ann.must("who_am_i"), "a connection keeps its identity")
+        write("jaas.conf", 'Server { m required user_eve="hush-eve')
+        t.eq(login_result(server, "bob", "hush-bob"), OK, "after a bad edit")
+        t.ok(logged(server, "keeping the previous SASL logins: %s:1:" % os.path.abspath("jaas.conf")), "the log")
+        t.ok("hush" not in server.stderr(), "has no password")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_secrets(t):
+    """Secrets stay hidden."""
     settings = {SUPER_DIGEST + "Path": write("super", "\ufeff" + digest_id("super:s") + "\r\n"),
                 "SASLAuthenticationProvider.superPassword": "hush-new"}
     with sasl_server(t, **settings) as server, server.client() as client:
@@ -186,7 +239,9 @@ def secrets(t):
         t.ok(done.returncode == 1 and wanted in done.stderr and "hush" not in done.stderr, done.stderr)
 
 
-def with_command(t):
+@pytest.mark.when(zookeeper=False)
+def test_with_command(t):
+    """The pando command logs in."""
     login = ("--sasl-user", "ann", "--sasl-password-file", write("password", "hush-ann\n"))
     with sasl_server(t, sessionRequireClientSASLAuth="true") as server:
         t.eq(pando(server, *login, "--auth-file", write("auth", "digest:bob:b\n"), "whoami"),
@@ -214,7 +269,9 @@ def with_command(t):
         t.ok(server.output.wait_line(lambda line: "java.security.auth.login.config" in line, 60), "its log")
 
 
-def reconnecting(t):
+@pytest.mark.when(zookeeper=False)
+def test_reconnecting(t):
+    """And again after a reconnect."""
     login = ("--sasl-user", "ann", "--sasl-password-file", write("password", "hush-ann\n"))
     with sasl_server(t, sessionRequireClientSASLAuth="true") as server:
         t.eq(pando(server, *login, "create", "/watched")[0], 0, "create")
@@ -233,51 +290,3 @@ def reconnecting(t):
                 t.ok(not dumps_core(watcher), "no core dump")
             finally:
                 watcher.kill()
-
-
-def import_with_two_logins(t):
-    admin = ("--sasl-user", "admin", "--sasl-password-file", write("admin.password", "hush-admin"))
-    as_ann = ("--source-sasl-user", "ann", "--source-sasl-password-file", write("ann.password", "hush-ann"))
-    owner = "digest:owner:hush"
-    with t.server() as plain, sasl_server(t, sessionRequireClientSASLAuth="true", superUser="admin") as closed:
-        def check(server, words, status, *texts, **variables):
-            command.expect(t, command.pando("-s", server.hosts, *words, **variables), status, *texts)
-
-        check(plain, ("create", "/open"), 0)
-        check(plain, ("--auth", owner, "create", "/owned", "", "auth::cdrwa"), 0)
-        check(closed, (*admin, "import", plain.hosts, "/open"), 7, "use --plain-source if it is open")
-        check(closed, ("import", "--plain-source", plain.hosts, "/open"), 0, "verified", PANDO_SASL_USER="admin",
-              PANDO_SASL_PASSWORD_FILE=admin[-1])
-        check(closed, (*admin, "--auth", owner, "import", "--plain-source", plain.hosts, "/owned"), 7, "--source-*")
-        for option in ("--source-auth", owner), ("--source-auth-file", write("owner.auth", owner)):
-            check(closed, (*admin, "import", "--resume", *option, plain.hosts, "/owned"), 0, "verified")
-        check(plain, ("import", "--resume", *as_ann, closed.hosts, "/open"), 0, "verified")
-        check(plain, ("import", *as_ann[:-1], admin[-1], closed.hosts, "/open"), 7, "--source-*")
-        check(plain, ("import", *as_ann[:2], closed.hosts), 2, "--source-sasl-user and --source-sasl-password-file go")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    os.umask(0o077)
-    signal.signal(signal.SIGQUIT, signal.SIG_DFL)  # a shell's background job inherits it ignored
-    with tempfile.TemporaryDirectory(prefix="pando-logins-") as folder:
-        os.chdir(folder)
-        runner.run("SASL identities and superusers", identities)
-        runner.run("a request before a required login", required)
-        runner.run("allowSaslFailedClients", failed_clients_may_stay)
-        runner.run("digestAlg, enforce.auth and ensembleAuthName", digest_settings)
-        runner.run("the digest scheme turned off", digest_off)
-        if not runner.real:
-            runner.run("import with a login for each side", import_with_two_logins)
-            runner.run("failed logins are counted, logged and slowed down", failures)
-            runner.run("ordinary digest logins do not wait for those", digest_logins_do_not_queue)
-            runner.run("the JAAS file is read again", reloading)
-            runner.run("secrets stay hidden", secrets)
-            runner.run("the pando command logs in", with_command)
-            runner.run("and again after a reconnect", reconnecting)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,20 +1,17 @@
-#!/usr/bin/env python3
 """Accounts in an ensemble: etcd's token at every member, and a rotation and a revocation under open watches."""
 
 import base64
-import os
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from accounts import basic, client, password, store  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
-from roles import SETTINGS, run_as  # noqa: E402
+import web
+from accounts import basic, client, password, store
+from ensemble import Ensemble
+from grpc_wire import Connection, decode, framed
+from pandotest import metric, wait_until
+from roles import SETTINGS, run_as
+
+pytestmark = [pytest.mark.threads, pytest.mark.needs("etcd")]
 
 PUT, WATCH, AUTH = "/etcdserverpb.KV/Put", "/etcdserverpb.Watch/Watch", "/etcdserverpb.Auth/"
 SMALL_LOG = {"stateIntervalMs": 50, "logSegmentBytes": 2 << 20, "logRetainBytes": 0}
@@ -31,7 +28,31 @@ def start(port, path, credential):
     return connection
 
 
-def rotation(t, leader, member):
+@pytest.fixture(scope="module")
+def ensemble(t):
+    with Ensemble(t.server_class, settings={**SETTINGS, **SMALL_LOG}, start=False) as ensemble:
+        for one in ensemble:
+            one.etcd, one.consul, one.http = web.Port(), web.Port(), web.Port()
+            one.own.update(etcdAddress=one.etcd.address, consulAddress=one.consul.address, httpAddress=one.http.address)
+            one.spawn()
+        yield ensemble
+
+
+@pytest.fixture(scope="module")
+def leader(ensemble):
+    return ensemble.wait_whole()
+
+
+@pytest.fixture(scope="module")
+def member(t, ensemble, leader):
+    member = ensemble.others(leader)[0]
+    wait_until(lambda: metric(ensemble.wait_whole(), "zk_pando_entry_level") >= 8, "the feature version")
+    store(member, "user ann 1", password("old password"))
+    run_as(t, leader.hosts, "keyspace create /etcd --acl user:ann:cdrwa")
+    return member
+
+
+def test_rotation(t, leader, member):
     with Connection(leader.etcd) as writer, Connection(member.etcd) as c:
         old = log_in(writer, b"old password")
         t.ok(b"old password" not in base64.b64decode(old["token"].partition(".")[2]), "the token has no password")
@@ -59,8 +80,10 @@ def rotation(t, leader, member):
         t.ok(EVENTS in c.next(resumed), "the watch resumes with the new password")
 
 
-def lagging(t, leader, member):
-    """The login is in the member's socket before the entry that makes it right."""
+def test_lagging(t, leader, member):
+    """A lagging member.
+
+    The login is in the member's socket before the entry that makes it right."""
     for number in range(5):
         with client(member, "root:secret") as c:
             member.pause()
@@ -70,7 +93,7 @@ def lagging(t, leader, member):
             t.eq(c.recv().err, 0, "a password that is newer than the member")
 
 
-def at_a_follower(t, leader, member):
+def test_at_a_follower(t, leader, member):
     store(leader, "user ann 1", password("last"))
     with member.client(timeout=600000) as holder:
         holder.must("auth", "digest", b"ann:last")
@@ -86,7 +109,8 @@ def resume(member, c):
     return member.client(session=c.session.id, password=c.session.password, timeout=600000)
 
 
-def while_away(t, ensemble):
+@pytest.mark.usefixtures("member")
+def test_while_away(t, ensemble):
     """No process that saw the login is left, and one member has never had its entry."""
     first, second, third = ensemble
     store(first, "user cat 1", password("cat"), "user dan 1", password("dan"))
@@ -106,26 +130,3 @@ def while_away(t, ensemble):
     store(third, "user cat 1", password("new"), "user dan 1", password("dan"))
     for one in ensemble:
         t.eq([resume(one, c).session.id for c in holders], [0, holders[1].session.id], "only the revoked one has ended")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with Ensemble(runner.server_class, settings={**SETTINGS, **SMALL_LOG}, start=False) as ensemble:
-        for one in ensemble:
-            one.etcd, one.consul, one.http = web.Port(), web.Port(), web.Port()
-            one.own.update(etcdAddress=one.etcd.address, consulAddress=one.consul.address, httpAddress=one.http.address)
-            one.spawn()
-        leader = ensemble.wait_whole()
-        member = ensemble.others(leader)[0]
-        wait_until(lambda: metric(ensemble.wait_whole(), "zk_pando_entry_level") >= 8, "the feature version")
-        store(member, "user ann 1", password("old password"))
-        run_as(runner, leader.hosts, "keyspace create /etcd --acl user:ann:cdrwa")
-        runner.run("a rotation", rotation, leader, member)
-        runner.run("a lagging member", lagging, leader, member)
-        runner.run("at a follower", at_a_follower, leader, member)
-        runner.run("while away", while_away, ensemble)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

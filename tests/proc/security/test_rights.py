@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Seven kinds of caller against every command, HTTP route, and call of etcd and Consul, with roles enforced.
 
 A row names those who are admitted: S a stranger, T the team whose data it is, O another team, M a monitor, B a backup
@@ -11,25 +10,25 @@ import json
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from accounts import basic, client, password, store  # noqa: E402
-from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
-from command_lines import SUPER_USER, TEAM  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from logins import SUPER_DIGEST  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from roles import SETTINGS  # noqa: E402
-from teams import TeamServer  # noqa: E402
+import pandotest
+import pki
+import web
+import zkwire
+from accounts import basic, client, password, store
+from command import PATIENCE, TOOL, environment, expect, pando
+from command_lines import SUPER_USER, TEAM
+from ensemble import Ensemble
+from grpc_wire import Connection, decode, framed
+from logins import SUPER_DIGEST
+from proxy import Proxy
+from roles import SETTINGS
+from teams import TeamServer
+
+pytestmark = pytest.mark.needs("etcd")
 
 # Those who are refused come first, so that they meet what the admitted then change.
 CALLERS = {"S": None, "O": "other:pw", "M": "monitor:pw", "B": "backup:pw", "R": "removed:pw", "T": "app:pw",
@@ -85,7 +84,7 @@ COMMANDS = [(r"pando (whoami|status|key new|history status)\b|id=", ALL), (r"pan
 PARTIAL = r"pando (doctor|top|audit|sessions|bench|shell|config watch)|^for |^done|^kill|^read|^mkfifo|^echo c="
 
 
-def commands(t):
+def test_commands(t):
     """test_every_login.py sees to it that every command has a line. An administrator runs them all."""
     with ensemble(t, {"audit.enable": "false"}) as s:
         start = re.search(r"cZxid = (\w+)", s.run("stat /app"))[1]
@@ -135,7 +134,7 @@ def status_of(port, method, path, headers, body=None):
         return connection.getresponse().status
 
 
-def http(t):
+def test_http(t):
     routes = in_source("front/v1/api.c", r'\.prefix = "/v1/([a-z/]+)"')
     t.eq(routes - {max((route for route in routes if (path + "/").replace("?", "/").startswith(route + "/")), key=len)
                    for _, path, _ in V1}, set(), "routes without a row")
@@ -167,7 +166,7 @@ CONSUL = [("PUT", "kv/app/k", "v", "TA"), ("GET", "kv/app/k", None, "TA"),
           ("DELETE", "kv/app/k", None, "TA"), ("PUT", "session/destroy/ID", None, "TA")]
 
 
-def consul(t):
+def test_consul(t):
     routes = in_source("front/consul/consul.c", r'\{ "/v1/([a-z/]+)"')
     t.eq({route for route in routes if not any(path.startswith(route) for _, path, _, _ in CONSUL)}, set(),
          "routes without a row")
@@ -220,7 +219,7 @@ def etcd_call(c, method, request, token):
     return re.search("permission denied|user name is empty|administrators", text), reply
 
 
-def etcd(t):
+def test_etcd(t):
     methods = in_source("front/etcd/etcd_methods.c", r'SERVED\("/[\w.]+\.(\w+/\w+)"')
     methods |= {"Auth/" + name for name in in_source("front/etcd/etcd_methods.c", r'\bAUTH\("(\w+)"')}
     t.eq(methods - {method for method, _, _ in ETCD}, set(), "calls without a row")
@@ -240,7 +239,7 @@ def etcd(t):
 
 # ---- What the table cannot show
 
-def only_by_an_explicit_grant(t):
+def test_only_by_an_explicit_grant(t):
     s = TeamServer(t)
     with s.server:
         ann = s.team("ann")
@@ -268,14 +267,14 @@ def only_by_an_explicit_grant(t):
         s.run("admin add ann", "another purpose", status=4)
 
 
-def below_the_feature_version(t):
+def test_below_the_feature_version(t):
     s = TeamServer(t, {"entryLevel": 11})
     with s.server:
         s.team("ann")
         s.run("admin add ann", "feature version 12", status=1)
 
 
-def top_on_an_open_tree(t):
+def test_top_on_an_open_tree(t):
     with ensemble(t) as s, client(s.server, "app:pw") as own:
         s.run("access mode off", who=CALLERS["A"])
         own.must("sync", "/")
@@ -284,7 +283,7 @@ def top_on_an_open_tree(t):
         t.eq(own.call("exists", "/app").zxid, before, "no session was opened")
 
 
-def own_sessions(t):
+def test_own_sessions(t):
     with ensemble(t) as s, client(s.server, "app:pw") as own, client(s.server, "app:pw") as shared, \
             s.server.client() as nameless:
         shared.must("auth", "digest", b"other:pw")
@@ -314,7 +313,7 @@ def own_sessions(t):
         t.ok("account=" not in s.server.word("cons") and "app" not in s.server.word("oldp"), "a stranger's")
 
 
-def a_shared_certificate(t):
+def test_a_shared_certificate(t):
     """Applications that only their passwords tell apart, as behind one TLS proxy, cannot end each other's sessions."""
     with tempfile.TemporaryDirectory() as folder:
         site, port = pki.Certificates(folder), pandotest.free_port()
@@ -333,7 +332,7 @@ def a_shared_certificate(t):
                                     apps.key, "sessions", "--now", "--end", hex(theirs.session.id)), status)
 
 
-def gradual_change(t):
+def test_gradual_change(t):
     s = TeamServer(t)
     with s.server:
         old = s.team("app")
@@ -373,7 +372,7 @@ def leader_by_file(t, s, login):
         yield file, leader
 
 
-def another_login_in_the_file(t):
+def test_another_login_in_the_file(t):
     """A session that moved to it could not see its lock any more."""
     s = TeamServer(t)
     with s.server:
@@ -427,7 +426,7 @@ def holder_that_moves(t, s, proxy, session):
             t.eventually(lambda: err.ended, "its end")
 
 
-def a_new_password_is_no_outage(t):
+def test_a_new_password_is_no_outage(t):
     s = TeamServer(t)
     with s.server, Proxy(s.server.address) as proxy:
         with holder_that_moves(t, s, proxy, "10m") as err:
@@ -435,14 +434,14 @@ def a_new_password_is_no_outage(t):
         t.eq(err.text(), "", "its messages")
 
 
-def an_outage_after_the_move(t):
+def test_an_outage_after_the_move(t):
     s = TeamServer(t)
     with s.server, Proxy(s.server.address) as proxy, holder_that_moves(t, s, proxy, "10m") as err:
         s.run("user passwd --drop-old --wait %ds app" % PATIENCE)
         t.eventually(lambda: "connection lost" in err.text() or proxy.cut(), "a warning")
 
 
-def an_outage_during_the_move(t):
+def test_an_outage_during_the_move(t):
     """The session's first connection and the spare one get through."""
     s = TeamServer(t)
     with s.server, Rationed(s.server.address, 2) as proxy, holder_that_moves(t, s, proxy, "30s") as err:
@@ -450,7 +449,7 @@ def an_outage_during_the_move(t):
         proxy.open.set()
 
 
-def the_super_users_new_password(t):
+def test_the_super_users_new_password(t):
     """No server accepts it before a restart, and none the old one afterwards."""
     s = TeamServer(t)
     with s.server:
@@ -464,7 +463,7 @@ def the_super_users_new_password(t):
             t.eq((leader.communicate("still\n")[0], leader.returncode), ("still\n", 0), "the service")
 
 
-def when_it_is_needed(t):
+def test_when_it_is_needed(t):
     with t.server({"maxSessions": 1}) as server, server.client() as only:
         expect(t, pando(server, "sessions"), 0, hex(only.session.id))
         t.ok("sid=" in server.word("cons") and "/127.0.0.1" in server.word("stat"), "without a whitelist")
@@ -479,7 +478,7 @@ def when_it_is_needed(t):
         t.ok("required login" not in s.server.stderr(), "is not logged")
 
 
-def a_tree_that_began_with_logins(t):
+def test_a_tree_that_began_with_logins(t):
     """What the chart's pod for accounts asks."""
     for began, now in ("true", "false"), ("false", "true"):
         port = web.Port()
@@ -495,21 +494,7 @@ def a_tree_that_began_with_logins(t):
             t.eq("began_with_logins" in port.get("/commands/dirs").json, began == "true", "after a restart")
 
 
-def strict_without_conf(t):
+def test_strict_without_conf(t):
     with Ensemble(t.server_class, 3, {"4lw.commands.whitelist": "srvr,mntr", "unsafeNoFsync": "yes"}) as members:
         members.wait_whole()
         t.eventually(lambda: pando(members[1], "status", "--strict")[0] == 0, "status --strict with one server")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in (commands, http, consul, etcd, only_by_an_explicit_grant, below_the_feature_version, own_sessions,
-                 top_on_an_open_tree, a_shared_certificate, gradual_change, another_login_in_the_file,
-                 the_super_users_new_password, a_new_password_is_no_outage, an_outage_after_the_move,
-                 an_outage_during_the_move, when_it_is_needed, a_tree_that_began_with_logins, strict_without_conf):
-        runner.run(test.__name__.replace("_", " "), test)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Encrypted values in the pando command: key rings, writing, reading, binding, rotation and Spring's values."""
 
 import base64
@@ -9,22 +8,22 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 import termios
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL, Tool, environment, expect, pando  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import cipher
+import pandotest
+from command import TOOL, Tool, environment, expect, pando
+from proxy import Proxy
+from terminal import Terminal
+from variants import Variant
 
-try:
-    import cipher
-except ImportError:
-    pandotest.skip("python3-cryptography")
+VARIANTS = [
+    Variant("plain", pytest.mark.quick),
+    Variant("zookeeper", pytest.mark.long, pytest.mark.interop, zookeeper=True),
+]
 
 KEYS = {"old": bytes(range(32)), "new": bytes(range(32, 64))}
 SECRET = "s3cr3t ${pw} ü"
@@ -72,7 +71,19 @@ class Rig(Tool):
         return str(path)
 
 
-def key_rings(t):
+@pytest.fixture(scope="module")
+def server(t):
+    digest = base64.b64encode(hashlib.sha1(b"super:right").digest()).decode()
+    with t.server({"DigestAuthenticationProvider.superDigest": "super:" + digest}) as server:
+        yield server
+
+
+@pytest.fixture
+def rig(t, server, request):
+    return Rig(t, server, "/" + request.function.__name__.removeprefix("test_"))
+
+
+def test_key_rings(t):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         ring, link = pathlib.Path(folder, "ring"), pathlib.Path(folder, "link")
 
@@ -114,7 +125,7 @@ def key_rings(t):
         expect(t, pando("--keyring", "", "key", "list"), 2, "needs a value")
 
 
-def the_manual_describes_the_format(t, rig):
+def test_the_manual_describes_the_format(t, rig):
     for size in (1, 31, 32, 33, 5000):
         clear, path = os.urandom(size - 1) + b"\0", f"{rig.root}/n{size}"
         rig.must("create", "-p", path, cipher.encrypt(KEYS, "new", clear, path))
@@ -131,7 +142,7 @@ def the_manual_describes_the_format(t, rig):
     rig.config_fails(1, "NUL", "get", "nul", "-a", "mail", "-p", "prod")
 
 
-def reading(t, rig):
+def test_reading(t, rig):
     rig.encrypt("application", "shared", "inherited")
     rig.encrypt("mail", "pw")
     rig.config("set", "mail", "url=db://${pw}@${shared}", "spring={cipher}" + FROM_SPRING)
@@ -155,7 +166,7 @@ def reading(t, rig):
         t.eq(rig.must("get", "--decrypt", path), data, "other data pass")
 
 
-def input_forms(t, rig):
+def test_input_forms(t, rig):
     for given, value in ((b"\xef\xbb\xbfa \r\n", "a "), (b"a\nb\n\n", "a\nb\n"), (b" a", " a")):
         rig.config("set", "--encrypt", "application", "k", "-f", "-", data=given)
         t.eq(rig.config("get", "k"), value + "\n", f"input {given}")
@@ -181,7 +192,7 @@ def input_forms(t, rig):
     t.eq((rig.config("get", "k"), rig.must("get", "--decrypt", path)), (" a\n", SECRET), "no refusal changed anything")
 
 
-def prompt(t, rig):
+def test_prompt(t, rig):
     path, history = rig.node("node"), rig.file("history", "")
     shell = Terminal([TOOL, "--keyring", rig.ring, "shell"], environment(rig.server, PANDO_HISTORY=history))
 
@@ -229,7 +240,7 @@ def fails_everywhere(t, rig, application, key, *says, **env):
              and b"{cipher}" not in err and b"s3cr3t" not in err, f"config {words}: {status} {out} {err}")
 
 
-def a_wrong_key(t, rig):
+def test_a_wrong_key(t, rig):
     rig.encrypt("mail", "pw")
     rig.config("set", "mail", "uses=${pw:default}", "port=25")
     path = rig.node("node")
@@ -243,7 +254,7 @@ def a_wrong_key(t, rig):
     t.ok("pw=clear" in rig.config("render", "-a", "mail", "-p", "test", PANDO_KEYRING=ring), "an overridden secret")
 
 
-def an_altered_value(t, rig):
+def test_an_altered_value(t, rig):
     rig.encrypt("mail", "pw")
     good = rig.stored("mail")["pw"]
     for value, why in ((cipher.altered(good), "was altered"), (good[:-4], "malformed"), (good + "x", "malformed"),
@@ -253,7 +264,7 @@ def an_altered_value(t, rig):
         fails_everywhere(t, rig, "mail", "pw", "pw in ", why)
 
 
-def a_value_in_the_wrong_place(t, rig):
+def test_a_value_in_the_wrong_place(t, rig):
     rig.encrypt("payroll", "pw")
     value, node = rig.stored("payroll")["pw"], rig.node("node")
     for layer, key, pasted in (("mine", "pw", value), ("payroll", "other", value),
@@ -274,7 +285,7 @@ def a_value_in_the_wrong_place(t, rig):
     rig.config_fails(1, "another path", "get", "pw", "-a", "mine")
 
 
-def chroots(t, rig):
+def test_chroots(t, rig):
     for name in ("a", "b"):
         rig.must("create", "-p", f"{rig.root}/{name}/node")
     a, b = (("-s", f"{rig.server.hosts}{rig.root}/{name}") for name in "ab")
@@ -295,7 +306,7 @@ def chroots(t, rig):
     t.eq((rig.must(*b, "config", "get", "pw"), rig.must(*b, "get", "--decrypt", "/node")), ("one\n", "two"), "rebound")
 
 
-def moving(t, rig):
+def test_moving(t, rig):
     rig.encrypt("mail", "pw", "first")
     rig.encrypt("mail", "pw", "second")
     rig.node("node")
@@ -327,7 +338,7 @@ def moving(t, rig):
     rig.config_fails(0, "warning: pw in", *words, "news", data=rendered)
 
 
-def rotation(t, rig):
+def test_rotation(t, rig):
     def usage(path, *options):
         report = rig.json("key", "rotate", path, *options)
         return report["encrypted"], {key["name"]: (key["secrets"], key["records"]) for key in report["keys"]}
@@ -353,7 +364,7 @@ def rotation(t, rig):
     rig.fails(3, "no such node", "key", "rotate", rig.root + "/none")
 
 
-def rotation_of_large_secrets(t, rig):
+def test_rotation_of_large_secrets(t, rig):
     secret = "s" * 700000
     node = rig.node("large", secret)
     rig.encrypt("mail", "large", secret[:380000])
@@ -378,7 +389,7 @@ class Interloper(Proxy):
         super()._to_server(client, server)
 
 
-def rotation_beside_writers(t, rig):
+def test_rotation_beside_writers(t, rig):
     old = cipher.write_ring(rig.ring + ".old", KEYS, "old")
 
     def rotate(path, *writes):
@@ -405,7 +416,7 @@ def rotation_beside_writers(t, rig):
         t.eq(rig.must("get", nodes[2]), "other", "another node with the same version")
 
 
-def a_running_reader_follows_a_rotation(t, rig):
+def test_a_running_reader_follows_a_rotation(t, rig):
     rig.encrypt("application", "pw", "one")
     ring = cipher.write_ring(rig.ring + ".reader", {"old": KEYS["old"]})
     with subprocess.Popen([TOOL, "config", "watch", "--root", rig.root], stdout=subprocess.PIPE, text=True,
@@ -423,7 +434,7 @@ def a_running_reader_follows_a_rotation(t, rig):
             watch.terminate()
 
 
-def differences_show_labels(t, rig):
+def test_differences_show_labels(t, rig):
     rig.encrypt("mail", "pw", "hunter2")
     rig.encrypt("mail", "pw", "hunter3")
     shown = [rig.config("diff", "1", "2"), rig.config("explain", "-a", "mail")]
@@ -445,7 +456,7 @@ def shown_of(rig, *login):
     return "".join(rig.run(*login, *words)[1].decode() for words in commands)
 
 
-def clear_copies_are_hidden(t, rig):
+def test_clear_copies_are_hidden(t, rig):
     rig.config("set", "mail", "pw=hunter2")
     rig.config("set", "mail", "port=25")
     rig.config("set", "mail,prod", "pw=other")
@@ -465,7 +476,7 @@ def clear_copies_are_hidden(t, rig):
     t.ok(rig.stored("mail")["pw"].startswith("{cipher}"), "which stays encrypted")
 
 
-def closing_a_layer_closes_its_copies(t, rig):
+def test_closing_a_layer_closes_its_copies(t, rig):
     ann, layer = ("--auth", "digest:ann:secret"), rig.root + "/layers/mail"
     rig.config("set", "mail", "pw=hunter2")
     rig.config("set", "shop", "pw=hunter3")
@@ -486,7 +497,7 @@ def closing_a_layer_closes_its_copies(t, rig):
     t.ok("hunter3" not in shown_of(rig), "after pruning")
 
 
-def importing_a_repository(t, rig):
+def test_importing_a_repository(t, rig):
     def files(secret):
         text = "z: '{cipher}%s'\na: 1\n" % cipher.spring_encrypt("pie", secret)
         (repository / "mail.yml").write_text(text, encoding="utf-8")
@@ -504,7 +515,7 @@ def importing_a_repository(t, rig):
         t.eq(rig.config(*files(secret.encode()), *pie), "no change\n", "the same secret again")
 
 
-def importing_from_spring(t, rig):
+def test_importing_from_spring(t, rig):
     t.eq(cipher.spring_encrypt("pie", b"test", iv=bytes.fromhex(FROM_SPRING[:32])), FROM_SPRING, "the model")
     values = {"known": "test", "empty": "", "block": "16 bytes exactly", "text": "grüß\n${x} 😀"}
     marked = {key: "{cipher}" + cipher.spring_encrypt("pie", value.encode()) for key, value in values.items()}
@@ -544,21 +555,3 @@ def importing_from_spring(t, rig):
         t.eq(rig.config("get", "-a", "block", "b"), "v\n", "a value in a block of YAML")
     rig.config_fails(1, "RSA", *one("AQB" + base64.b64encode(bytes(range(99))).decode(), *pie))
     rig.config_fails(1, "key or the salt is wrong", *one(cipher.spring_encrypt("pie", b"\xfe\x93 padded well"), *pie))
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    t.run("key_rings", key_rings)
-    digest = base64.b64encode(hashlib.sha1(b"super:right").digest()).decode()
-    with t.server({"DigestAuthenticationProvider.superDigest": "super:" + digest}) as server:
-        for case in (the_manual_describes_the_format, reading, input_forms, prompt, a_wrong_key, an_altered_value,
-                     a_value_in_the_wrong_place, chroots, moving, rotation, rotation_of_large_secrets,
-                     rotation_beside_writers, a_running_reader_follows_a_rotation, differences_show_labels,
-                     clear_copies_are_hidden, closing_a_layer_closes_its_copies, importing_a_repository,
-                     importing_from_spring):
-            t.run(case.__name__, case, Rig(t, server, "/" + case.__name__))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Writes a secret in each way, reads each back, and then searches all that the server has stored or logged for them.
 A clear value that goes the same way shows that the search would find one."""
 
@@ -9,23 +8,18 @@ import json
 import os
 import pathlib
 import sqlite3
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-from command import TOOL, Tool, environment  # noqa: E402
-from terminal import Terminal  # noqa: E402
+import cipher
+import httpapi
+import logins
+import pki
+from command import TOOL, Tool, environment
+from terminal import Terminal
 
-try:
-    import cipher
-    import httpapi
-except ImportError:
-    pandotest.skip("python3-cryptography, python3-jsonschema and python3-yaml")
+pytestmark = pytest.mark.no_asan
 
 WAYS = ("property-stdin", "property-file", "property-prompt", "node-stdin", "node-file", "node-prompt", "spring")
 # Each repeats itself, so a compressed block never has one in a piece.
@@ -127,7 +121,7 @@ def audited(t, folder):
          [("create", "secret"), *[secret] * 3, ("setData", None), secret, *[("setAcl", None)] * 2], "and of a layer")
 
 
-def nothing_has_a_secret(t):
+def test_nothing_has_a_secret(t):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         private, out = pathlib.Path(folder, "private"), pathlib.Path(folder, "out")
         private.mkdir()
@@ -156,13 +150,3 @@ def nothing_has_a_secret(t):
         for name, text in {**{way: secret[:24].encode() for way, secret in SECRETS.items()}, **cipher.read_ring(ring),
                            "Spring's key": SPRING_KEY.encode()}.items():
             t.eq(places(found, text), set(), f"the places that have {name}")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    t.run("nothing_has_a_secret", nothing_has_a_secret)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """What a stranger learns from a server whose administrator has set no option against it."""
 
-import os
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect, pando  # noqa: E402
-from pandotest import free_port, wait_until  # noqa: E402
+import pki
+import web
+import zkwire
+from command import expect, pando
+from pandotest import free_port, wait_until
+
+pytestmark = pytest.mark.quick
 
 
 def with_http(t, settings):
@@ -23,7 +20,8 @@ def with_http(t, settings):
     return server, http
 
 
-def dump_follows_acls(t):
+def test_dump_follows_acls(t):
+    """dump names only what its caller may list."""
     for settings, shown in ({}, ["/open"]), ({"4lw.commands.whitelist": "dump"}, ["/open", "/shut/inner/secret"]):
         server, http = with_http(t, settings)
         with server, server.client() as owner:
@@ -37,7 +35,8 @@ def dump_follows_acls(t):
                  shown, "the page's sessions")
 
 
-def clients_of_an_open_server(t):
+def test_clients_of_an_open_server(t):
+    """Clients are listed for whoever could open a session."""
     with t.server() as server, server.client() as client:
         session = "0x%x" % client.session.id
         t.ok(session in server.word("cons"), "cons lists it")
@@ -45,7 +44,8 @@ def clients_of_an_open_server(t):
         expect(t, pando("-s", server.hosts, "sessions"), 0, session)
 
 
-def clients_need_a_required_login(t):
+def test_clients_need_a_required_login(t):
+    """And only after a login that is required."""
     server, http = with_http(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"})
     with server, server.client() as client:
         client.must("auth", "digest", b"ann:secret")
@@ -59,7 +59,8 @@ def clients_need_a_required_login(t):
         expect(t, pando("-s", server.hosts, "--auth", "digest:ann:secret", "sessions"), 0, session)
 
 
-def plain_http_is_no_way_around_certificates(t):
+def test_plain_http_is_no_way_around_certificates(t):
+    """Plain HTTP is no way around client certificates."""
     with tempfile.TemporaryDirectory() as folder:
         site, http = pki.Certificates(folder), web.Port(free_port())
         server = t.server({"secureClientPort": free_port(), "httpAddress": "127.0.0.1:%d" % http.number,
@@ -71,16 +72,3 @@ def plain_http_is_no_way_around_certificates(t):
             wait_until(lambda: http.status("/readyz") == 200, "the probe")
             t.eq([http.status("/metrics"), http.status("/v1/nodes/"), http.request("PUT", "/v1/nodes/a").status],
                  [200, 404, 404], "metrics, but not the tree")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("dump names only what its caller may list", dump_follows_acls)
-    runner.run("clients are listed for whoever could open a session", clients_of_an_open_server)
-    runner.run("and only after a login that is required", clients_need_a_required_login)
-    runner.run("plain HTTP is no way around client certificates", plain_http_is_no_way_around_certificates)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

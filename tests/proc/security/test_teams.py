@@ -1,26 +1,30 @@
-#!/usr/bin/env python3
 """Teams on every port, the switch that closes an ensemble, and the warnings around them."""
 
 import json
 import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from accounts import basic, client, password, store  # noqa: E402
-from command import TOOL, pando  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from grpc_wire import Connection, framed  # noqa: E402
-from roles import ANN_HASH  # noqa: E402
-from teams import TeamServer  # noqa: E402
-from zkwire import BADARGUMENTS, NOAUTH, OK, i32  # noqa: E402
+import pandotest
+from accounts import basic, client, password, store
+from command import TOOL, pando
+from consul_cluster import b64
+from grpc_wire import Connection, framed
+from roles import ANN_HASH
+from teams import TeamServer
+from zkwire import BADARGUMENTS, NOAUTH, OK, i32
+
+pytestmark = [pytest.mark.quick, pytest.mark.needs("etcd")]
 
 
-def confinement(t, more):
+@pytest.mark.parametrize("more", [
+    pytest.param({}, id="confinement"),
+    pytest.param({"enforce.auth.enabled": "true", "enforce.auth.schemes": "user", "etcdRoot": "/kv"},
+                 id="with required logins"),
+])
+def test_confinement(t, more):
     s = TeamServer(t, more)
     with s.server:
         teams = {name: s.team(name) for name in ("a", "ab")}
@@ -47,7 +51,7 @@ def confinement(t, more):
         s.run("log /consul/a/k", "user:a", who=teams["a"])
 
 
-def du_shows_a_team_its_own(t):
+def test_du_shows_a_team_its_own(t):
     s = TeamServer(t)
     with s.server:
         app, other = s.team("app"), s.team("other")
@@ -62,7 +66,7 @@ def du_shows_a_team_its_own(t):
         s.run("-o json du /app", '"dataBytes":100000,"unreadable":0', who=app)
 
 
-def another_teams_session_is_not_explained(t):
+def test_another_teams_session_is_not_explained(t):
     s = TeamServer(t)
     with s.server:
         app, other = s.team("app"), s.team("other")
@@ -75,7 +79,7 @@ def another_teams_session_is_not_explained(t):
         t.ok("secret-name" not in out and "user:other" not in out, out)
 
 
-def a_mistyped_list_of_accounts_is_refused(t):
+def test_a_mistyped_list_of_accounts_is_refused(t):
     s = TeamServer(t)
     with s.server:
         app = s.team("app")
@@ -91,7 +95,7 @@ def a_mistyped_list_of_accounts_is_refused(t):
         s.run("ls /app", who=app)
 
 
-def closing(t):
+def test_closing(t):
     s = TeamServer(t)
     with s.server:
         def status(authorization):
@@ -120,7 +124,7 @@ def closing(t):
         s.run("team add sub /a/b/c", "shared with the role a")
 
 
-def monitoring_without_a_login(t):
+def test_monitoring_without_a_login(t):
     s = TeamServer(t)
     with s.server:
         s.run("access close")
@@ -132,7 +136,7 @@ def monitoring_without_a_login(t):
         s.run("ls /", status=7, who=None)
 
 
-def words_in_a_session(t):
+def test_words_in_a_session(t):
     s = TeamServer(t, {"4lw.commands.whitelist": "cons,conf,mntr,srvr,ruok"})
     with s.server:
         a = s.team("a")
@@ -151,7 +155,7 @@ def words_in_a_session(t):
         s.run("sessions", "authentication failed", status=8, who="a:wrong")
 
 
-def listing_and_deleting(t):
+def test_listing_and_deleting(t):
     s = TeamServer(t)
     with s.server:
         t.eq(s.run("team list"), "", "at first")
@@ -177,7 +181,7 @@ def listing_and_deleting(t):
         s.run("get /a/kept", "value", who=s.team("a"))
 
 
-def true_answers(t):
+def test_true_answers(t):
     s = TeamServer(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"})
     with s.server:
         a = s.team("a")
@@ -218,7 +222,7 @@ def true_answers(t):
         t.ok("valid again" in restored.stdout + restored.stderr, "a restore revives credentials")
 
 
-def first_keys_and_their_undo(t):
+def test_first_keys_and_their_undo(t):
     s = TeamServer(t)
     with s.server:
         a = s.team("a")
@@ -233,7 +237,7 @@ def first_keys_and_their_undo(t):
         t.eq([s.call("kv/range", a, key=b64(key)).json["count"] for key in (b"/a/k", b"a/k")], ["1"] * 2, "etcd's keys")
 
 
-def a_key_before_the_switch(t):
+def test_a_key_before_the_switch(t):
     required = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user"}
     for more, status, count in ({}, 0, "1"), (required, 7, None):
         s = TeamServer(t, more)
@@ -245,7 +249,7 @@ def a_key_before_the_switch(t):
             t.eq(s.writes(a, "a"), [True] * 4, "no ordinary node is in a port's way")
 
 
-def half_a_move(t):
+def test_half_a_move(t):
     s = TeamServer(t)
     with s.server:
         a = s.team("a")
@@ -269,7 +273,7 @@ def half_a_move(t):
         s.run("undo -y " + s.run("history -n 1", who=a).splitlines()[-1].split()[0], "hidden from you", status=7, who=a)
 
 
-def the_guide_twice(t):
+def test_the_guide_twice(t):
     s = TeamServer(t)
     guide = pathlib.Path(pandotest.ROOT, "docs/operate/security.md").read_text(encoding="utf-8")
     loop, = [line for line in guide.splitlines() if line.startswith("for team in")]
@@ -280,7 +284,7 @@ def the_guide_twice(t):
         s.run("whoami", "user", who="shop:" + kept.strip())
 
 
-def http_sessions(t):
+def test_http_sessions(t):
     s = TeamServer(t)
     with s.server:
         old = s.team("a")
@@ -304,7 +308,7 @@ def http_sessions(t):
             pandotest.wait_until(lambda why=why: "super user" in str(pando(*why)), "the reason")
 
 
-def the_thousandth(t):
+def test_the_thousandth(t):
     s = TeamServer(t)
     with s.server:
         s.team("team-000")
@@ -315,20 +319,3 @@ def the_thousandth(t):
                       "\n".join(["mode enforce", *(rules.replace("team-000", name) for name in names)]).encode())
         store(s.server, *(line for name in names for line in ("user %s 1" % name, password(name))))
         t.eq(s.writes(s.team("last"), "last"), [True] * 4, "its keys")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("confinement", confinement, {})
-    runner.run("with required logins", confinement,
-               {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user", "etcdRoot": "/kv"})
-    for case in (closing, true_answers, first_keys_and_their_undo, a_key_before_the_switch, half_a_move,
-                 the_guide_twice, http_sessions, monitoring_without_a_login, words_in_a_session, the_thousandth,
-                 listing_and_deleting, du_shows_a_team_its_own, another_teams_session_is_not_explained,
-                 a_mistyped_list_of_accounts_is_refused):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 """The limits of roles with real processes: the pando command, kazoo, HTTP callers and monitoring."""
 
 import base64
-import importlib.util
-import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import httpapi  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from command import Tool  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import httpapi
+import pandotest
+import web
+from command import Tool
+from ensemble import Ensemble
+from pandotest import metric, wait_until
+
+pytestmark = pytest.mark.threads
 
 SUPER = "root:secret"
 ROOT = ("--auth", "digest:" + SUPER)
@@ -44,7 +40,19 @@ def anns_client(server):
     return client
 
 
-def commands(t, server):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("roles are pando's own")
+
+
+@pytest.fixture
+def server(t):
+    with httpapi.serve(t, SETTINGS) as server:
+        yield server
+
+
+def test_commands(t, server):
     tool = Tool(t, server)
     load(t, server, "sessions  3")
     for line in ("shop write-bytes 64k", "shop watches 5", "shop watches none", "all requests 1000"):
@@ -61,7 +69,7 @@ def commands(t, server):
          [("shop", {"sessions": 3, "write-bytes": 65536})], "a role is deleted with its limits")
 
 
-def monitoring(t, server):
+def test_monitoring(t, server):
     tool = Tool(t, server)
     load(t, server, "write-bytes 1", "watches 7")
     with anns_client(server) as client:
@@ -86,7 +94,7 @@ def monitoring(t, server):
         t.eq(len([reply for reply in client.log if reply.xid > 0]), 54, "every request is answered")
 
 
-def who_sees_a_role(t, server):
+def test_who_sees_a_role(t, server):
     policy = ROLES.replace("grant all rm /", "grant all r /") + """limit shop sessions 5
 limit payroll sessions 7
 grant payroll r /payroll
@@ -118,7 +126,55 @@ bind metrics ip:127.0.0.3
     t.eq(named(server.word("mntr")), ["payroll", "shop"], "without enforcement")
 
 
-def metrics_outlast_a_login(t):
+def test_top_at_the_limit(t, server):
+    load(t, server, "sessions 1", "requests 100")
+
+    def usage():
+        role, = Tool(t, server).json("--auth", "digest:" + ANN, "top", "-n", "1")["roles"]
+        return [role[key] for key in ("sessions", "refused", "requestsPerSecond")]
+    t.eq(usage(), [0, 0, 0], "top does not count itself")
+    server.api.as_caller(ANN).session()
+    t.eq(usage(), [1, 0, 0], "a role that is at its limit")
+
+
+def test_http_callers(t, server):
+    ann = server.api.as_caller(ANN)
+    load(t, server, "sessions 1", "watches 1", "requests 2")
+    session = ann.session()
+    t.eq(ann.post("/session", {"ttl": "10m"}).status, 503, "a second session")
+    t.eq(ann.put("/session", None, session).status, 200, "the first is renewed")
+    t.eq(ann.delete("/session", session).status, 204, "and closed")
+    t.eq(ann.delete("/session", ann.session()).status, 204, "which makes room")
+
+    def delayed():
+        t.eq(ann.get("/nodes/").status, 200, "no request fails for a rate")
+        return metric(server, "zk_pando_role_delay_ms_shop") > 0
+    wait_until(delayed, "a delay")
+    with ann.events("/"):
+        wait_until(lambda: metric(server, "zk_pando_role_watches_shop") == 1, "the stream's watch")
+        for target in "/nodes/zookeeper?index=1&wait=10m", "/events/zookeeper":
+            reply = ann.get(target)
+            t.eq((reply.outcome, b"limit of watches" in reply.body), ((503, "overloaded"), True), target)
+
+
+def test_kazoo_keeps_its_session(t, server):
+    """The backlog takes longer than the session's timeout, and kazoo's patience with a connection."""
+    from kazoo.client import KazooClient
+    load(t, server, "write-bytes 1")
+    states = []
+    client = KazooClient(hosts=server.hosts, timeout=8, auth_data=[("digest", ANN)])
+    client.add_listener(states.append)
+    client.start(60)
+    session = client.client_id
+    results = [client.create_async("/kazoo-", b"x" * 1000, ephemeral=True, sequence=True) for _ in range(6)]
+    t.eq(len({result.get(120) for result in results}), 6, "all writes succeed")
+    t.ok(metric(server, "zk_pando_role_delay_ms_shop") > 8000, "they were held back")
+    t.eq((client.client_id, states), (session, ["CONNECTED"]), "one session on one connection")
+    client.stop()
+    client.close()
+
+
+def test_metrics_outlast_a_login(t):
     port = web.Port()
     with Ensemble(t.server_class, start=False, settings=SETTINGS) as members:
         last, *others = members
@@ -144,39 +200,10 @@ def metrics_outlast_a_login(t):
         connection.close()
 
 
-def top_at_the_limit(t, server):
-    load(t, server, "sessions 1", "requests 100")
+def test_http_memory_of_others(t):
+    """HTTP memory that other requests hold.
 
-    def usage():
-        role, = Tool(t, server).json("--auth", "digest:" + ANN, "top", "-n", "1")["roles"]
-        return [role[key] for key in ("sessions", "refused", "requestsPerSecond")]
-    t.eq(usage(), [0, 0, 0], "top does not count itself")
-    server.api.as_caller(ANN).session()
-    t.eq(usage(), [1, 0, 0], "a role that is at its limit")
-
-
-def http_callers(t, server):
-    ann = server.api.as_caller(ANN)
-    load(t, server, "sessions 1", "watches 1", "requests 2")
-    session = ann.session()
-    t.eq(ann.post("/session", {"ttl": "10m"}).status, 503, "a second session")
-    t.eq(ann.put("/session", None, session).status, 200, "the first is renewed")
-    t.eq(ann.delete("/session", session).status, 204, "and closed")
-    t.eq(ann.delete("/session", ann.session()).status, 204, "which makes room")
-
-    def delayed():
-        t.eq(ann.get("/nodes/").status, 200, "no request fails for a rate")
-        return metric(server, "zk_pando_role_delay_ms_shop") > 0
-    wait_until(delayed, "a delay")
-    with ann.events("/"):
-        wait_until(lambda: metric(server, "zk_pando_role_watches_shop") == 1, "the stream's watch")
-        for target in "/nodes/zookeeper?index=1&wait=10m", "/events/zookeeper":
-            reply = ann.get(target)
-            t.eq((reply.outcome, b"limit of watches" in reply.body), ((503, "overloaded"), True), target)
-
-
-def http_memory_of_others(t):
-    """Writes that are held back keep their memory, and none is refused for that of the others."""
+    Writes that are held back keep their memory, and none is refused for that of the others."""
     with httpapi.serve(t, {**SETTINGS, "httpMaxBufferBytes": "4m", "httpMaxBodyBytes": "1m"}) as server:
         ann, data = server.api.as_caller(ANN), bytes(900000)
         load(t, server, "write-bytes 1")
@@ -185,43 +212,3 @@ def http_memory_of_others(t):
         t.eq([write.reply().status for write in writes], [200] * 3, "together they exceed httpMaxBufferBytes")
         load(t, server)
         t.eq([ann.put("/nodes/big", data).status for _ in range(3)], [200] * 3, "the memory is given back")
-
-
-def kazoo_keeps_its_session(t, server):
-    """The backlog takes longer than the session's timeout, and kazoo's patience with a connection."""
-    from kazoo.client import KazooClient
-    load(t, server, "write-bytes 1")
-    states = []
-    client = KazooClient(hosts=server.hosts, timeout=8, auth_data=[("digest", ANN)])
-    client.add_listener(states.append)
-    client.start(60)
-    session = client.client_id
-    results = [client.create_async("/kazoo-", b"x" * 1000, ephemeral=True, sequence=True) for _ in range(6)]
-    t.eq(len({result.get(120) for result in results}), 6, "all writes succeed")
-    t.ok(metric(server, "zk_pando_role_delay_ms_shop") > 8000, "they were held back")
-    t.eq((client.client_id, states), (session, ["CONNECTED"]), "one session on one connection")
-    client.stop()
-    client.close()
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("roles are pando's own")
-    runner = pandotest.Runner(options, server_class)
-
-    def alone(t, case):
-        with httpapi.serve(t, SETTINGS) as server:
-            case(t, server)
-
-    for case in (commands, monitoring, who_sees_a_role, top_at_the_limit, http_callers):
-        runner.run(case.__name__, alone, case)
-    runner.run("metrics_outlast_a_login", metrics_outlast_a_login)
-    if importlib.util.find_spec("kazoo"):
-        runner.run("kazoo keeps its session", alone, kazoo_keeps_its_session)
-    runner.run("HTTP memory that other requests hold", http_memory_of_others)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """TLS on the client ports: who gets in and as whom, which files are read, and their reload."""
 
 import contextlib
@@ -10,19 +9,18 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import tempfile
 import warnings
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import free_port, wait_until  # noqa: E402
-from zkwire import ALL, NOAUTH, TlsAddress  # noqa: E402
+import pandotest
+import pki
+import zkwire
+from pandotest import free_port, wait_until
+from zkwire import ALL, NOAUTH, TlsAddress
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan]
 
 PREFIX = "zk_pando_tls_client_"
 VERSIONS = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
@@ -100,48 +98,22 @@ def check(settings):
     return done.returncode, done.stderr
 
 
-def x509_identities(t, site, server):
-    for version in VERSIONS:
-        t.eq(identities(site.address(server, site.alice, version)), {"ip": "127.0.0.1", "x509": "CN=alice"},
-             "who_am_i over %s" % version)
-    with zkwire.Client(site.address(server, site.alice)) as alice:
-        alice.must("auth", "x509", b"")
-        alice.must("create", "/mine", b"secret", [(ALL, "auth", "")])
-        t.eq(alice.must("get_acl", "/mine")[0], [(ALL, "x509", "CN=alice")], "auth stands for the subject")
-    with zkwire.Client(site.address(server, site.bob)) as bob, server.client() as plain:
-        t.eq([bob.err("get", "/mine"), plain.err("get", "/mine")], [NOAUTH, NOAUTH], "others")
-    with zkwire.Client(site.address(server, site.admin)) as admin:
-        t.eq(admin.must("get", "/mine")[0], b"secret", "the super user")
-    t.eq(zkwire.four_letters(site.address(server, site.alice), "ruok"), "imok", "a four-letter command")
+@pytest.fixture(scope="module")
+def site():
+    with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
+        site = ClientCertificates(folder)
+        yield site
 
 
-def bulk(t, site, server):
-    """Requests that end in the middle of records, and replies that overfill the socket."""
-    data = os.urandom(900_001)
-    with zkwire.Client(site.address(server, site.alice)) as client:
-        client.must("create", "/large", data)
-        client.send_bytes(b"".join(client.encode("get", "/large") for _ in range(8)))
-        t.ok(all(client.recv().value[0] == data for _ in range(8)), "large replies arrive intact")
-        sizes = [size * 37 % 5000 for size in range(150)]
-        client.send_bytes(b"".join(client.encode("set", "/large", data[:size]) for size in sizes))
-        t.ok(all(client.recv().value.data_length == size for size in sizes), "pipelined requests are all answered")
+@pytest.fixture(scope="module")
+def server(t, site):
+    with t.server({**site.settings(crlFile=site.crl), "ioThreads": 2, "handshakeTimeoutMs": "10m",
+                   "X509AuthenticationProvider.superUser": r"CN=admin,O=Example\, Inc."}) as server:
+        yield server
 
 
-def one_frame_for_each_poll(t, site, server):
-    """As kazoo does: it polls the socket before each frame, whatever OpenSSL has decrypted already."""
-    with zkwire.Client(site.address(server, site.alice)) as client:
-        client.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # a record for each, but one packet
-        for _ in range(20):
-            client.send("ping")
-        client.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
-        for _ in range(20):
-            if not t.ok(select.select([client.sock], [], [], 20)[0], "the socket is readable"):
-                return
-            for _ in range(20):  # the length and header of a ping's reply
-                client.sock.recv(1)
-
-
-def each_refusal(t, site, server):
+def test_each_refusal(t, site, server):
+    """Each bad client is refused and counted."""
     intermediate = pki.CA(site.folder, "intermediate", site.ca)
     cases = [("another CA", site.stranger, "untrusted"), ("an expired certificate", site.expired, "expired"),
              ("a revoked one", site.revoked, "revoked"), ("none", None, "no_certificate"),
@@ -164,7 +136,54 @@ def each_refusal(t, site, server):
     t.ok(logged and "trust store" in logged, "the log names the certificate and the remedy: %s" % logged)
 
 
-def stalled_handshakes(t, site, server):
+def test_x509_identities(t, site, server):
+    """A certificate gives an x509 identity."""
+    for version in VERSIONS:
+        t.eq(identities(site.address(server, site.alice, version)), {"ip": "127.0.0.1", "x509": "CN=alice"},
+             "who_am_i over %s" % version)
+    with zkwire.Client(site.address(server, site.alice)) as alice:
+        alice.must("auth", "x509", b"")
+        alice.must("create", "/mine", b"secret", [(ALL, "auth", "")])
+        t.eq(alice.must("get_acl", "/mine")[0], [(ALL, "x509", "CN=alice")], "auth stands for the subject")
+    with zkwire.Client(site.address(server, site.bob)) as bob, server.client() as plain:
+        t.eq([bob.err("get", "/mine"), plain.err("get", "/mine")], [NOAUTH, NOAUTH], "others")
+    with zkwire.Client(site.address(server, site.admin)) as admin:
+        t.eq(admin.must("get", "/mine")[0], b"secret", "the super user")
+    t.eq(zkwire.four_letters(site.address(server, site.alice), "ruok"), "imok", "a four-letter command")
+
+
+def test_bulk(t, site, server):
+    """Large and pipelined requests.
+
+    Requests that end in the middle of records, and replies that overfill the socket."""
+    data = os.urandom(900_001)
+    with zkwire.Client(site.address(server, site.alice)) as client:
+        client.must("create", "/large", data)
+        client.send_bytes(b"".join(client.encode("get", "/large") for _ in range(8)))
+        t.ok(all(client.recv().value[0] == data for _ in range(8)), "large replies arrive intact")
+        sizes = [size * 37 % 5000 for size in range(150)]
+        client.send_bytes(b"".join(client.encode("set", "/large", data[:size]) for size in sizes))
+        t.ok(all(client.recv().value.data_length == size for size in sizes), "pipelined requests are all answered")
+
+
+def test_one_frame_for_each_poll(t, site, server):
+    """A client that polls for each reply gets them all.
+
+    As kazoo does: it polls the socket before each frame, whatever OpenSSL has decrypted already."""
+    with zkwire.Client(site.address(server, site.alice)) as client:
+        client.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # a record for each, but one packet
+        for _ in range(20):
+            client.send("ping")
+        client.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
+        for _ in range(20):
+            if not t.ok(select.select([client.sock], [], [], 20)[0], "the socket is readable"):
+                return
+            for _ in range(20):  # the length and header of a ping's reply
+                client.sock.recv(1)
+
+
+def test_stalled_handshakes(t, site, server):
+    """Stalled handshakes hold up nobody."""
     before = refusals(server)
     with contextlib.ExitStack() as stack:
         socket.create_connection(secure_port(server)).close()  # a health check
@@ -185,8 +204,10 @@ def half_a_handshake(t, site, server):
     return sock
 
 
-def flood(t, site):
-    """More abandoned handshakes than the server keeps, from another address, while a client is in the middle of its
+def test_flood(t, site):
+    """A flood displaces only its own handshakes.
+
+    More abandoned handshakes than the server keeps, from another address, while a client is in the middle of its
     own."""
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as stack:
@@ -202,8 +223,10 @@ def flood(t, site):
         t.ok(gets_in(site.address(server, site.alice)), "a client gets in")
 
 
-def crowd(t, site):
-    """More handshakes than the smallest budget holds. They time out before they may be displaced."""
+def test_crowd(t, site):
+    """A crowd does not displace the handshakes that have begun.
+
+    More handshakes than the smallest budget holds. They time out before they may be displaced."""
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(t.server({**site.settings(), "ioThreads": 1, "handshakeTimeoutMs": 2500,
                                                "memoryBudgetBytes": "16m"}))
@@ -219,8 +242,10 @@ def crowd(t, site):
         t.eq(refusals(server)["overload"], 0, "displaced handshakes")
 
 
-def memory_budget(t, site):
-    """The smallest budget has room for 64 TLS connections."""
+def test_memory_budget(t, site):
+    """The memory budget bounds the connections.
+
+    The smallest budget has room for 64 TLS connections."""
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(t.server({**site.settings(), "memoryBudgetBytes": "16m", "ioThreads": 1,
                                                "handshakeTimeoutMs": "10m", "maxSessionTimeout": "10m"}))
@@ -235,7 +260,8 @@ def memory_budget(t, site):
         wait_until(lambda: gets_in(alice), "the place to be free again")
 
 
-def late_handshake(t, site):
+def test_late_handshake(t, site):
+    """A handshake has a deadline."""
     with t.server({**site.settings(), "handshakeTimeoutMs": 1}) as server:
         with zkwire.connect(secure_port(server)) as sock, contextlib.suppress(ConnectionError):
             t.eq(sock.recv(1), b"", "a silent connection is closed")
@@ -243,7 +269,8 @@ def late_handshake(t, site):
              "and logged")
 
 
-def client_auth(t, site):
+def test_client_auth(t, site):
+    """clientAuth, port unification, versions and suites."""
     with t.server({**site.ca.settings(site.server), "ssl.clientAuth": "want", "client.portUnification": "true",
                    "ssl.enabledProtocols": "TLSv1.2"}) as server:
         t.eq(identities(server.address), {"ip": "127.0.0.1"}, "plain on a unified port")
@@ -266,7 +293,8 @@ class FromFile(pandotest.Pandod):
         return [self.path, "-c", pki.write(os.path.join(self.folder, "zoo.cfg"), text.encode())]
 
 
-def zookeeper_stores(t, site):
+def test_zookeeper_stores(t, site):
+    """ZooKeeper's stores work unchanged."""
     trust = site.file("trust.p12", pki.openssl("pkcs12", "-export", "-nokeys", "-in", site.ca.cert,
                                                "-passout", "pass:trustword"))
     indented = site.file("indented.pem", pki.read(site.other_ca.cert) + re.sub(b"(?m)^", b"  ", pki.read(site.ca.cert)))
@@ -286,7 +314,8 @@ def zookeeper_stores(t, site):
                 t.eq(server.terminate(), 0, "a shutdown during a handshake")
 
 
-def bad_settings(t, site):
+def test_bad_settings(t, site):
+    """Bad files and settings are explained."""
     own = site.server
     locked = site.file("locked.key", pki.openssl("pkey", "-in", own.key, "-aes128", "-passout", "pass:word"))
     der = site.file("crl.der", pki.openssl("crl", "-in", site.crl, "-outform", "DER"))
@@ -319,8 +348,10 @@ def bad_settings(t, site):
         t.ok(status == 1 and wanted in said, "%r gives %d, %r" % (more, status, said))
 
 
-def reload_files(t, site):
-    """The layout of a Kubernetes secret: each file is a link into ..data, which is swapped."""
+def test_reload_files(t, site):
+    """Files are reloaded, unless they are bad.
+
+    The layout of a Kubernetes secret: each file is a link into ..data, which is swapped."""
     mount = os.path.join(site.folder, "mount")
     os.mkdir(mount)
 
@@ -364,34 +395,9 @@ def reload_files(t, site):
         t.eq(early.err("exists", "/"), 0, "a connection from before all reloads")
 
 
-def hang_up_without_tls(t):
+@pytest.mark.usefixtures("site")
+def test_hang_up_without_tls(t):
+    """SIGHUP does nothing without TLS."""
     with t.server() as server:
         server.signal(signal.SIGHUP)
         t.eq(server.terminate(), 0, "the status")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
-        site = ClientCertificates(folder)
-        with runner.server({**site.settings(crlFile=site.crl), "ioThreads": 2, "handshakeTimeoutMs": "10m",
-                            "X509AuthenticationProvider.superUser": r"CN=admin,O=Example\, Inc."}) as server:
-            runner.run("each bad client is refused and counted", each_refusal, site, server)
-            runner.run("a certificate gives an x509 identity", x509_identities, site, server)
-            runner.run("large and pipelined requests", bulk, site, server)
-            runner.run("a client that polls for each reply gets them all", one_frame_for_each_poll, site, server)
-            runner.run("stalled handshakes hold up nobody", stalled_handshakes, site, server)
-        runner.run("a flood displaces only its own handshakes", flood, site)
-        runner.run("a crowd does not displace the handshakes that have begun", crowd, site)
-        runner.run("the memory budget bounds the connections", memory_budget, site)
-        runner.run("a handshake has a deadline", late_handshake, site)
-        runner.run("clientAuth, port unification, versions and suites", client_auth, site)
-        runner.run("ZooKeeper's stores work unchanged", zookeeper_stores, site)
-        runner.run("bad files and settings are explained", bad_settings, site)
-        runner.run("files are reloaded, unless they are bad", reload_files, site)
-        runner.run("SIGHUP does nothing without TLS", hang_up_without_tls)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

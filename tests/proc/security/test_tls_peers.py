@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """TLS between members: who is refused, and moves and rotations that lose no session."""
 
 import contextlib
@@ -7,19 +6,15 @@ import re
 import secrets
 import signal
 import ssl
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import free_port, wait_until  # noqa: E402
-from roaming import Load  # noqa: E402
+import pki
+import zkwire
+from ensemble import Ensemble
+from pandotest import free_port, wait_until
+from roaming import Load
 
 QUORUM = "ssl.quorum."
 WARNING = "peers are not authenticated"
@@ -96,7 +91,15 @@ def stalled_callers(server):
         yield
 
 
-def certificates(t, site):
+@pytest.fixture(scope="module")
+def site():
+    with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
+        site = PeerCertificates(folder)
+        yield site
+
+
+def test_certificates(t, site):
+    """Only a member's own certificate admits it."""
     ca, host = site.ca, [site.host(3)]
     revoked = ca.member("revoked", host)
     settings = {"sslQuorum": "true", QUORUM + "crlFile": ca.crl(revoked), "reconfigEnabled": "true", "skipACL": "yes"}
@@ -171,7 +174,8 @@ def move_to_tls(e, load):
     wait_until(lambda: all(count(server, "peer_handshakes") >= 4 for server in e), "all connections to use TLS")
 
 
-def rolling_secret(t, site):
+def test_rolling_secret(t, site):
+    """A move to a shared secret and its rotation lose no session."""
     old, new = (secrets.token_hex(32).encode() for _ in range(2))
     path = site.file("secret", old + b"\n")
     with site.ensemble(t) as e:
@@ -201,8 +205,10 @@ def rolling_secret(t, site):
              "no secret is logged")
 
 
-def rolling_certificates(t, site):
-    """From plain to TLS, then to another CA without a restart, with clients on TLS throughout."""
+def test_rolling_certificates(t, site):
+    """A move to certificates and to a new CA lose no session.
+
+    From plain to TLS, then to another CA without a restart, with clients on TLS throughout."""
     trust = site.file("trust.pem", pki.read(site.ca.cert))
     stores = {n: site.file("store%d.pem" % n, pki.read(site.members[n].pem())) for n in (1, 2, 3)}
     context = site.ca.context(site.other_ca.client("user"))
@@ -231,7 +237,8 @@ def rolling_certificates(t, site):
         load.judge(t)
 
 
-def warning(t, site):
+def test_warning(t, site):
+    """Unauthenticated peers get a warning."""
     secret = {QUORUM + "secretFile": site.file("alone", secrets.token_hex(32).encode()), "sslQuorum": "true"}
     everywhere = {"quorumListenOnAllIPs": "true"}
     for settings, warned in (({}, False), (everywhere, True), ({**everywhere, **secret}, False),
@@ -239,18 +246,3 @@ def warning(t, site):
         with t.server({"standaloneEnabled": "false", "bootstrapWaitMs": 0,
                        "server.1": "localhost:%d:1" % free_port(), **settings}) as server:
             t.eq(WARNING in server.stderr(), warned, "the warning with %r" % settings)
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
-        site = PeerCertificates(folder)
-        runner.run("only a member's own certificate admits it", certificates, site)
-        runner.run("a move to a shared secret and its rotation lose no session", rolling_secret, site)
-        runner.run("a move to certificates and to a new CA lose no session", rolling_certificates, site)
-        runner.run("unauthenticated peers get a warning", warning, site)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """When trust ends: revoked certificates and expiring CAs, on the client port, over HTTPS and between members."""
 
 import contextlib
@@ -7,20 +6,17 @@ import re
 import signal
 import ssl
 import subprocess
-import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect, pando  # noqa: E402
-from pandotest import free_port, wait_until  # noqa: E402
+import pandotest
+import pki
+import web
+import zkwire
+from command import expect, pando
+from pandotest import free_port, wait_until
 
 DAY = 86400
 HOLD = "certificateHold"
@@ -84,7 +80,15 @@ def judge(t, site, cases, trusted, crls):
             t.eq(outcomes(site, server, who), [wanted] * 3, what)
 
 
-def several_crls(t, site):
+@pytest.fixture(scope="module")
+def site():
+    with tempfile.TemporaryDirectory(prefix="pando-trust-") as folder:
+        site = TrustFiles(folder)
+        yield site
+
+
+def test_several_crls(t, site):
+    """Every CRL of a CA counts, complete or delta."""
     ca, split = pki.CA(site.folder, "deltas"), pki.CA(site.folder, "split")
     good, early, late, held, released, lapsed, forged = (ca.member("m%d" % n) for n in range(7))
     first, second, third = (split.member("m%d" % n) for n in range(3))
@@ -111,14 +115,16 @@ def check(site, ca, crls):
     return done.returncode, done.stderr
 
 
-def delta_alone(t, site):
+def test_delta_alone(t, site):
+    """A delta CRL needs its base."""
     ca = pki.CA(site.folder, "gap")
     delta = pki.read(ca.numbered_crl(6, {}, base=5))
     for crls in (delta, pki.read(ca.numbered_crl(4, {})) + delta):
         expect(t, check(site, ca, crls), 1, "a delta CRL without the complete CRL")
 
 
-def overlooked_crls(t, site):
+def test_overlooked_crls(t, site):
+    """No CRL in a file is overlooked."""
     ca = pki.CA(site.folder, "joined")
     first, second = ca.numbered_crl(1, {}), ca.numbered_crl(2, {}, base=1)
     complete, delta, der = pki.read(first), pki.read(second), pki.openssl("crl", "-in", second, "-outform", "der")
@@ -134,7 +140,8 @@ def without_chain(who):
     return who
 
 
-def revoked_cas(t, site):
+def test_revoked_cas(t, site):
+    """A revoked CA vouches for nobody."""
     root, absent = pki.CA(site.folder, "root"), pki.CA(site.folder, "absent")
     listed, sent, good, again = (pki.CA(site.folder, name, root) for name in ("listed", "sent", "good", "again"))
     lower, orphan = pki.CA(site.folder, "lower", listed), pki.CA(site.folder, "orphan", absent)
@@ -155,13 +162,27 @@ def revoked_cas(t, site):
         judge(t, site, cases, trusted, [crl, *others])
 
 
-def crl_among_cas(t, site):
+def test_revoked_and_dropped(t, site):
+    """A CA that is revoked and dropped at once loses its clients."""
+    issuing = pki.CA(site.folder, "dropped", site.ca)
+    settings = site.settings([issuing.cert]) | {"maxSessionTimeout": 600000}
+    with t.server(settings):
+        address = zkwire.TlsAddress((web.HOST, settings["secureClientPort"]),
+                                    site.ca.context(without_chain(issuing.client("below"))))
+        with zkwire.Client(address, timeout=600000) as client:
+            site.joined("trusted.pem", site.ca.cert, site.ca.crl(issuing))
+            t.ok(is_closed(client.sock), "its client is disconnected")
+
+
+def test_crl_among_cas(t, site):
+    """A CRL among the CAs is enforced."""
     ca = pki.CA(site.folder, "bundled")
     good, revoked = ca.member("good"), ca.member("revoked")
     judge(t, site, [("not listed", good, "ok"), ("listed", revoked, "revoked")], [ca.cert, ca.crl(revoked)], [])
 
 
-def expiring_ca(t, site):
+def test_expiring_ca(t, site):
+    """An expiring CA is reported."""
     end = int(time.time()) + 2 * DAY
     ca = pki.CA(site.folder, "expiring", dates=(date(end - 3 * DAY), date(end)))
     with t.server(site.settings([ca.cert])) as server:
@@ -175,7 +196,8 @@ def expiring_ca(t, site):
                    "a renewal to replace the old certificate in the metric")
 
 
-def expired_ca(t, site):
+def test_expired_ca(t, site):
+    """An expired CA is blamed, and not its certificates."""
     ca = pki.CA(site.folder, "late", dates=pki.EXPIRED)
     who = ca.member("innocent")
     with t.server(site.settings([ca.cert])) as server:
@@ -190,8 +212,10 @@ def expired_ca(t, site):
                "the certificate of the server's CA has expired")
 
 
-def renewal_takes_over(t, site):
-    """The store does not change, but one certificate expires and the other becomes valid."""
+def test_renewal_takes_over(t, site):
+    """A renewal in the same store takes over.
+
+    The store does not change, but one certificate expires and the other becomes valid."""
     turn = date(time.time() + 2)
     old = site.ca.member("old", dates=(pki.VALID[0], turn))
     new = site.ca.member("new", dates=(turn, pki.VALID[1]))
@@ -206,7 +230,17 @@ def renewal_takes_over(t, site):
         t.ok(wait_until(serves_new, "the new certificate", pause=0.2), "it is served")
 
 
-def failed_reload(t, site):
+def is_closed(sock):
+    try:
+        while sock.recv(4096):
+            pass
+    except (ssl.SSLError, ConnectionError):
+        pass
+    return True
+
+
+def test_failed_reload(t, site):
+    """A good reload clears the failure."""
     with t.server(site.settings([])) as server:
         def failing():
             found = metrics(server)
@@ -218,16 +252,8 @@ def failed_reload(t, site):
             wait_until(lambda wanted=wanted: failing() == wanted, "the metric to be %r" % wanted)
 
 
-def is_closed(sock):
-    try:
-        while sock.recv(4096):
-            pass
-    except (ssl.SSLError, ConnectionError):
-        pass
-    return True
-
-
-def revoked_while_connected(t, site):
+def test_revoked_while_connected(t, site):
+    """A new CRL closes the connections that it revokes."""
     thief, honest = site.ca.client("thief"), site.ca.client("honest")
     settings = site.settings([], [site.ca.crl()]) | {"httpIdleTimeoutMs": 600000, "maxSessionTimeout": 600000}
     with t.server(settings), contextlib.ExitStack() as stack:
@@ -247,36 +273,3 @@ def revoked_while_connected(t, site):
         t.eq(kept[0].err("exists", "/", False), 0, "another client goes on")
         kept[1].request("GET", "/v1/whoami")
         t.eq(kept[1].getresponse().status, 200, "also over HTTPS")
-
-
-def revoked_and_dropped(t, site):
-    issuing = pki.CA(site.folder, "dropped", site.ca)
-    settings = site.settings([issuing.cert]) | {"maxSessionTimeout": 600000}
-    with t.server(settings):
-        address = zkwire.TlsAddress((web.HOST, settings["secureClientPort"]),
-                                    site.ca.context(without_chain(issuing.client("below"))))
-        with zkwire.Client(address, timeout=600000) as client:
-            site.joined("trusted.pem", site.ca.cert, site.ca.crl(issuing))
-            t.ok(is_closed(client.sock), "its client is disconnected")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    with tempfile.TemporaryDirectory(prefix="pando-trust-") as folder:
-        site = TrustFiles(folder)
-        runner.run("every CRL of a CA counts, complete or delta", several_crls, site)
-        runner.run("a delta CRL needs its base", delta_alone, site)
-        runner.run("no CRL in a file is overlooked", overlooked_crls, site)
-        runner.run("a revoked CA vouches for nobody", revoked_cas, site)
-        runner.run("a CA that is revoked and dropped at once loses its clients", revoked_and_dropped, site)
-        runner.run("a CRL among the CAs is enforced", crl_among_cas, site)
-        runner.run("an expiring CA is reported", expiring_ca, site)
-        runner.run("an expired CA is blamed, and not its certificates", expired_ca, site)
-        runner.run("a renewal in the same store takes over", renewal_takes_over, site)
-        runner.run("a good reload clears the failure", failed_reload, site)
-        runner.run("a new CRL closes the connections that it revokes", revoked_while_connected, site)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,24 +1,22 @@
-#!/usr/bin/env python3
 """Herds that together need several times the memory for clients, on every port: work waits, and nobody is cut off."""
 
 import concurrent.futures
 import contextlib
 import json
-import pathlib
 import struct
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from grpc_wire import Connection, decode, framed  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import consul_cluster
+import etcd_cluster
+import pandotest
+import web
+import zkwire
+from grpc_wire import Connection, decode, framed
+from pandotest import metric, wait_until
+
+pytestmark = [pytest.mark.no_asan, pytest.mark.needs("etcd")]
 
 LONG = 600000
 HISTORY_CHANGES = 1081
@@ -50,7 +48,7 @@ def shed(server):
     return hits(server, "client_memory", "http_memory")
 
 
-def herd(t, server, client, count=60):
+def herd(t, server, client, count):
     """`client` is a generator. It yields when it has connected, and again half way, and last its verdict."""
     def run(steps):
         next(steps)
@@ -101,8 +99,8 @@ def grpc_put(server):
         yield c.finish(stream).status == OK
 
 
-def herds(t):
-    put = json.dumps({"key": "aw==", "value": consul_cluster.b64(VALUE)}).encode()
+@pytest.fixture(scope="module")
+def server():
     with serving(SMALL_POOL) as server, server.client(timeout=LONG) as c:
         c.must("create", "/large", VALUE)
         server.consul.put("k", VALUE)
@@ -110,22 +108,10 @@ def herds(t):
                 ("/deep", 300, 3, VALUE[:3000]):
             c.must("create", parent)
             c.must("multi", [("create", f"{parent}/{i:0{name_bytes}}", data) for i in range(count)])
-        t.run("idle followers of the history take none of the pool", idle_followers, server)
-        for request in ("set", "/large", VALUE), ("children", "/few"), ("children", "/many"):
-            t.run(f"a herd: {request[0]} {request[1]}", herd, server, zookeeper(*request))
-        for request in (("http", "PUT /v1/nodes/large", VALUE), ("consul", "PUT /v1/kv/k", VALUE),
-                        ("gateway", "POST /v3/kv/put", put)):
-            t.run("a herd: " + request[1], herd, server, over_http(*request))
-        t.run("a herd: gRPC's Put", herd, server, grpc_put)
-        # These replies are lent or streamed, so it takes more of them to fill the pool with their sockets.
-        for request in ("get", "/large"), ("multi_read", [("get", "/large")]):
-            t.run(f"a herd: {request[0]} {request[1]}", herd, server, zookeeper(*request), 300)
-        for request in ("http", "GET /v1/nodes/large"), ("http", "GET /v1/nodes/deep?tree"), ("consul", "GET /v1/kv/k"):
-            t.run("a herd: " + request[1], herd, server, over_http(*request), 250)
-        t.run("stalled clients make way for those of another port", stalled, server)
+        yield server
 
 
-def idle_followers(t, server):
+def test_idle_followers(t, server):
     with contextlib.ExitStack() as stack, server.client(timeout=LONG) as c:
         c.must("exists", "/")
         waits = hits(server, "client_memory_wait")
@@ -136,7 +122,28 @@ def idle_followers(t, server):
         t.eq(hits(server, "client_memory_wait"), waits, "none of them waits for memory")
 
 
-def stalled(t, server):
+GATEWAY_PUT = json.dumps({"key": "aw==", "value": consul_cluster.b64(VALUE)}).encode()
+
+
+@pytest.mark.parametrize("client, count", [
+    *(pytest.param(zookeeper(*request), 60, id=f"{request[0]} {request[1]}")
+      for request in (("set", "/large", VALUE), ("children", "/few"), ("children", "/many"))),
+    *(pytest.param(over_http(*request), 60, id=request[1])
+      for request in (("http", "PUT /v1/nodes/large", VALUE), ("consul", "PUT /v1/kv/k", VALUE),
+                      ("gateway", "POST /v3/kv/put", GATEWAY_PUT))),
+    pytest.param(grpc_put, 60, id="gRPC's Put"),
+    # These replies are lent or streamed, so it takes more of them to fill the pool with their sockets.
+    *(pytest.param(zookeeper(*request), 300, id=f"{request[0]} {request[1]}")
+      for request in (("get", "/large"), ("multi_read", [("get", "/large")]))),
+    *(pytest.param(over_http(*request), 250, id=request[1])
+      for request in (("http", "GET /v1/nodes/large"), ("http", "GET /v1/nodes/deep?tree"),
+                      ("consul", "GET /v1/kv/k"))),
+])
+def test_a_herd(t, server, client, count):
+    herd(t, server, client, count)
+
+
+def test_stalled(t, server):
     with contextlib.ExitStack() as stack, server.client(timeout=LONG) as c:
         wait_until(lambda: metric(server, "zk_pando_client_bytes") < 100000, "the herds to have left nothing")
         waits = hits(server, "client_memory_wait")
@@ -152,7 +159,7 @@ def stalled(t, server):
         t.ok(wait_until(lambda: "this client has stalled" in server.stderr(), "the log"), "the log says why")
 
 
-def puts_beside_a_stream(t):
+def test_puts_beside_a_stream(t):
     """The values that only the stream keeps alive take several times what a connection may leave unread."""
     settings = {"httpMaxBufferBytes": "2m", "httpMaxBodyBytes": "1m", "keyHistoryBytes": "1m", "stateIntervalMs": 100}
     with serving(settings) as server, Connection(server.gateway) as c:
@@ -168,14 +175,3 @@ def puts_beside_a_stream(t):
         c.read(stream)
         values = [decode(kv)[5][0] for message in c.finish(stream).messages for kv in decode(message[1][0])[2]]
         t.ok(values == [VALUE] * 24, "the range as it was")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    herds(t)
-    t.run("an unread RangeStream holds up no put", puts_beside_a_stream)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,28 +1,31 @@
-#!/usr/bin/env python3
 """What some clients do with large values, long listings and watches costs the others nothing."""
 
 import concurrent.futures
 import contextlib
 import json
-import pathlib
 import random
 import resource
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import crowd  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import pando  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import bulk
+import crowding
+import ensemble
+import pandotest
+import pki
+import web
+import zkwire
+from command import pando
+from consul_cluster import b64
+from pandotest import metric, wait_until
+from variants import Variant
+
+OPTIONS = {"full": False}  # the cases of full size
+VARIANTS = [
+    Variant("plain", pytest.mark.threads),
+    Variant("full", pytest.mark.long, full=True),
+]
 
 LONG = 600000
 BINARY = random.Random(1).randbytes(900000)
@@ -76,7 +79,19 @@ def serving(t, with_tls=False):
         yield server, stack.enter_context(server.client(timeout=LONG)), stack
 
 
-def shared_values(t, with_tls):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    if t.options.full:
+        ensemble.enter()
+
+
+@pytest.mark.when(full=False)
+@pytest.mark.parametrize("with_tls", [
+    pytest.param(False, id="readers share a large value"),
+    pytest.param(True, id="readers share a large value, over TLS"),
+])
+def test_shared_values(t, with_tls):
     """Copies would take three times the pool."""
     with serving(t, with_tls) as (server, c, stack):
         values = {"/d/binary": BINARY, "/d/small": b"s", "/d/text": TEXT.encode()}
@@ -106,7 +121,9 @@ def shared_values(t, with_tls):
         t.eq(server.http.request("HEAD", "/v1/nodes/d/text?raw").headers["Content-Length"], "900000", "HEAD")
 
 
-def long_lists(t):
+@pytest.mark.when(full=False)
+def test_long_lists(t):
+    """A subtree is streamed."""
     with serving(t) as (server, c, stack):
         c.must("create", "/d")
         c.must("multi", [("create", f"/d/{n:03}", b"v" * 3000) for n in range(300)])
@@ -115,7 +132,13 @@ def long_lists(t):
         t.eq(waits(server), 0, "waits for memory")
 
 
-def overwritten_values(t, pause):
+@pytest.mark.when(full=False)
+@pytest.mark.parametrize("pause", [
+    pytest.param(lambda stack, s, path: paused(stack, s.address, "get", path), id="old values count"),
+    pytest.param(lambda stack, s, path: paused_call(stack, s.http, "GET /v1/nodes" + path),
+                 id="old values count, over HTTP"),
+])
+def test_overwritten_values(t, pause):
     with serving(t) as (server, c, stack):
         for n in range(40):
             c.must("create", f"/{n}", BINARY)
@@ -135,8 +158,11 @@ def fill_pool(server, c, stack, waiters):
         stack.enter_context(server.client(timeout=LONG)).send("children", "/d")
 
 
-def fair_share(t):
-    """The queue is good for many minutes."""
+@pytest.mark.when(full=False)
+def test_fair_share(t):
+    """A bystander gets a fair share at once.
+
+    The queue is good for many minutes."""
     with serving(t) as (server, c, stack):
         fill_pool(server, c, stack, 300)
         c.must("create", "/config", bytes(50000))
@@ -148,7 +174,9 @@ def fair_share(t):
         t.ok(shed(server) < 200, "they have overtaken the queue")
 
 
-def waiters(t):
+@pytest.mark.when(full=False)
+def test_waiters(t):
+    """Only live waiters keep their sessions."""
     with serving(t) as (server, c, stack):
         fill_pool(server, c, stack, 300)
         clients = {}
@@ -169,7 +197,9 @@ def waiters(t):
         t.eq(left(), {"pings", "trickles", "window"}, "those that live")
 
 
-def paused_word(t):
+@pytest.mark.when(full=False)
+def test_paused_word(t):
+    """The reader of a four-letter command may pause."""
     with t.server({**BASE, "closeTimeoutMs": 1}) as server, server.client(timeout=LONG) as c:
         c.must("set_watches2", 0, persistent=[f"/{n:0800}" for n in range(1000)])
         c.must("create", "/large", BINARY)
@@ -181,7 +211,9 @@ def paused_word(t):
             t.eq(len(first + web.read_all(sock)), len(server.word("wchc")), "the reply's length")
 
 
-def leak(t):
+@pytest.mark.when(full=False)
+def test_leak(t):
+    """doctor names a client that leaks watches."""
     with t.server({**BASE, "maxWatchBytesPerConnection": "1m"}) as server, server.client(timeout=LONG) as c:
         named = "the client at 127.0.0.1:%d has used" % c.sock.getsockname()[1]
         for count, is_named in (300, False), (600, True):
@@ -190,7 +222,12 @@ def leak(t):
             t.eq(named in text, is_named, text)
 
 
-def watches_and_a_full_tree(t, watchers, may_be_shed):
+@pytest.mark.when(full=True)
+@pytest.mark.parametrize("watchers, may_be_shed", [
+    pytest.param(19, False, id="watches within their share hold back the tree"),
+    pytest.param(35, True, id="those beyond it do not"),
+])
+def test_watches_and_a_full_tree(t, watchers, may_be_shed):
     with t.server({**CHART, "httpAddress": web.Port().address}) as server, contextlib.ExitStack() as stack:
         limit = metric(server, "zk_pando_memory_tree_limit_bytes")
         for _ in range(watchers):
@@ -203,12 +240,17 @@ def watches_and_a_full_tree(t, watchers, may_be_shed):
         t.ok(metric(server, "zk_pando_memory_tree_bytes") > 0.85 * limit, "the tree gets most of its room")
 
 
-def congested_crowd(t, settings, count, value_bytes, mbit, different):
+@pytest.mark.when(full=True)
+@pytest.mark.parametrize("settings, count, value_bytes, mbit, different", [
+    pytest.param(SMALL_POOL, 1000, 600000, 100, 1, id="a crowd behind a router, in a small pool"),
+    pytest.param(CHART, 800, 900000, 200, 500, id="a crowd reads many values while they change"),
+])
+def test_congested_crowd(t, settings, count, value_bytes, mbit, different):
     if ensemble.uncuttable:
         pandotest.lacks_privilege(ensemble.uncuttable)
     with ensemble.Ensemble(t.server_class, 1, settings, start=False) as e, contextlib.ExitStack() as stack:
         with e.wires.inside(1):
-            crowd.use_reno()
+            crowding.use_reno()
         wait_until(e[1].start().mode, "the start")
         c = stack.enter_context(e[1].client(timeout=LONG))
         for n in range(different):
@@ -216,39 +258,11 @@ def congested_crowd(t, settings, count, value_bytes, mbit, different):
         e.wires.join(2)
         with e.wires.inside(2):
             clients = [stack.enter_context(e[1].client(timeout=LONG)) for _ in range(count)]
-        crowd.narrow_wire(2, mbit)
+        crowding.narrow_wire(2, mbit)
         requests = {client: client.encode("get", f"/{n % different}") for n, client in enumerate(clients)}
-        errors = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(crowd.call_together, requests)
+        errors = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(crowding.call_together, requests)
         wait_until(lambda: all(client.input for client in clients[:10]) or errors.done(), "the first replies")
         for n in range(different // 10):  # many more old values would overfill the pool
             c.must("set", f"/{n}", bytes(value_bytes))
         t.eq((errors.result(), shed(e[1])), ({zkwire.OK}, 0), "the replies, and the connections that were closed")
         print(f"# {waits(e[1])} waits, a peak of {pandotest.peak_bytes(e[1]) >> 20} MiB")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--full", action="store_true", help="the cases of full size")))
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    if t.options.full:
-        ensemble.enter()
-        t.run("watches within their share hold back the tree", watches_and_a_full_tree, 19, False)
-        t.run("those beyond it do not", watches_and_a_full_tree, 35, True)
-        t.run("a crowd behind a router, in a small pool", congested_crowd, SMALL_POOL, 1000, 600000, 100, 1)
-        t.run("a crowd reads many values while they change", congested_crowd, CHART, 800, 900000, 200, 500)
-        t.finish()
-    t.run("readers share a large value", shared_values, False)
-    t.run("readers share a large value, over TLS", shared_values, True)
-    t.run("a subtree is streamed", long_lists)
-    t.run("old values count", overwritten_values, lambda stack, s, path: paused(stack, s.address, "get", path))
-    t.run("old values count, over HTTP", overwritten_values,
-          lambda stack, s, path: paused_call(stack, s.http, "GET /v1/nodes" + path))
-    t.run("a bystander gets a fair share at once", fair_share)
-    t.run("only live waiters keep their sessions", waiters)
-    t.run("the reader of a four-letter command may pause", paused_word)
-    t.run("doctor names a client that leaks watches", leak)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

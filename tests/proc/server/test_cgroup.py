@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Members with a full tree in real memory cgroups: whatever happens to them, the kernel kills none."""
 
 import contextlib
@@ -7,19 +6,20 @@ import os
 import pathlib
 import shutil
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import cgroups  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL  # noqa: E402
-from crowd import call_together  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import bulk
+import cgroups
+import pandotest
+import zkwire
+from command import TOOL
+from crowding import call_together
+from ensemble import Ensemble
+from pandotest import wait_until
+
+OPTIONS = {"mib": 1024}  # each member's memory
+pytestmark = pytest.mark.long
 
 SESSION_MS = 1200000
 PATIENCE = 600
@@ -78,7 +78,17 @@ def crowd(stack, server):
         client.send_bytes(b"".join(client.encode("get", "/large") for _ in range(12)))
 
 
-def full_tree(t, value_bytes, threads):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if pandotest.sanitized(t.server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+
+
+@pytest.mark.parametrize("value_bytes, threads", [
+    pytest.param(3000, 8, id="a full tree of large nodes, with eight I/O threads"),
+    pytest.param(100, 1, id="a full tree of small nodes, with one I/O thread"),
+])
+def test_full_tree(t, value_bytes, threads):
     with confined(t, 3, threads) as e, contextlib.ExitStack() as stack:
         leader = e.wait_leader()
         with connect(leader) as client:
@@ -119,8 +129,10 @@ def full_tree(t, value_bytes, threads):
                 t.ok(client.must("get", bulk.path_of(nodes[-1]))[0] == value, "the last value after a restart")
 
 
-def herds(t):
-    """The kernel's socket buffers count only under cgroup v2."""
+def test_herds(t):
+    """A herd is served beside a full tree and stalled readers.
+
+    The kernel's socket buffers count only under cgroup v2."""
     with confined(t, 1, 2) as e, contextlib.ExitStack() as stack:
         value = bytes(900000)
         with connect(e[1]) as client:
@@ -136,8 +148,10 @@ def herds(t):
             t.eq(call_together(requests), {zkwire.OK}, "all are served")
 
 
-def returning_watcher(t):
-    """Each connection lands on another I/O thread, and small watchers pin what it leaves behind."""
+def test_returning_watcher(t):
+    """A watcher of everything returns to each of eight I/O threads.
+
+    Each connection lands on another I/O thread, and small watchers pin what it leaves behind."""
     with confined(t, 1, 8, mib=1260) as e, contextlib.ExitStack() as stack:
         nodes = range(130000)
         write_all(e[1], "create", nodes, bytes(500), name_bytes=720)
@@ -152,8 +166,10 @@ def returning_watcher(t):
         t.ok(peaks[-1] < peaks[0] * 1.5, f"the memory of its watches is reused: {peaks}")
 
 
-def fragmented_heap(t):
-    """Most nodes are replaced with ones that are too large for the gaps, again and again."""
+def test_fragmented_heap(t):
+    """A fragmented heap ends in a refusal.
+
+    Most nodes are replaced with ones that are too large for the gaps, again and again."""
     with confined(t, 1, 1) as e:
         first = 0
         # Each gap is less than a page, so it cannot be returned to the kernel.
@@ -168,8 +184,10 @@ def fragmented_heap(t):
         write_all(e[1], "create", range(first, first + 1000), bytes(1000))
 
 
-def gaps_of_large_values(t):
-    """From this size of container on, they come from the heap, whose free pages only the guard returns."""
+def test_gaps_of_large_values(t):
+    """The gaps that large values leave are given back.
+
+    From this size of container on, they come from the heap, whose free pages only the guard returns."""
     with confined(t, 3, 1, mib=1200) as e:
         first, filled = 0, []
         for value_bytes in 200_000, 450_000, 950_000:
@@ -181,8 +199,10 @@ def gaps_of_large_values(t):
         t.ok(min(filled) > 0.95 * max(filled), f"the tree gets as large each time: {filled}")
 
 
-def changed_acls(t):
-    """Each of these short requests copies a large value."""
+def test_changed_acls(t):
+    """Old versions are bounded when ACLs change.
+
+    Each of these short requests copies a large value."""
     with confined(t, 1, 1) as e, connect(e[1]) as client:
         count = max(bulk.fill(client, bytes(500000)))
         write_all(e[1], "delete", range(count // 40))
@@ -208,7 +228,11 @@ def offline(e, *words):
     return process.returncode, text
 
 
-def offline_commands(t, value_bytes):
+@pytest.mark.parametrize("value_bytes", [
+    pytest.param(3000, id="offline commands on large nodes fit, or spare the member"),
+    pytest.param(100, id="offline commands on small nodes fit, or spare the member"),
+])
+def test_offline_commands(t, value_bytes):
     with confined(t, 2, 1) as e:
         folder = pathlib.Path(e[1].folder)
         small, full, backup = folder / "small", folder / "full", folder / "backup"
@@ -245,25 +269,3 @@ def offline_commands(t, value_bytes):
                       ("--import-zookeeper", *exported, "--data", folder / "imported"), ("--new-ensemble", full)):
             status, text = offline(e, *words)
             t.eq(status, 0, f"{words[0]} alone: {text}")
-
-
-def main():
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--mib", type=int, default=1024, help="each member's memory"))
-    if pandotest.sanitized(server_class.path):
-        pandotest.skip("a sanitizer's memory would count")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("a full tree of large nodes, with eight I/O threads", full_tree, 3000, 8)
-    runner.run("a full tree of small nodes, with one I/O thread", full_tree, 100, 1)
-    runner.run("a herd is served beside a full tree and stalled readers", herds)
-    runner.run("a watcher of everything returns to each of eight I/O threads", returning_watcher)
-    runner.run("a fragmented heap ends in a refusal", fragmented_heap)
-    runner.run("the gaps that large values leave are given back", gaps_of_large_values)
-    runner.run("old versions are bounded when ACLs change", changed_acls)
-    runner.run("offline commands on large nodes fit, or spare the member", offline_commands, 3000)
-    runner.run("offline commands on small nodes fit, or spare the member", offline_commands, 100)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

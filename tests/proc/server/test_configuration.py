@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What pandod prints about a configuration, and where it listens."""
 
 import os
@@ -6,16 +5,13 @@ import pathlib
 import re
 import socket
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
+import ensemble
+import pandotest
+import zkwire
 
 
 def check(t, text):
@@ -26,7 +22,21 @@ def check(t, text):
                               capture_output=True, check=False)
 
 
-def warnings(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    ensemble.enter()  # listening on all addresses must not expose a server
+    if t.server_class.real:
+        pandotest.skip("these are pandod's own messages")
+
+
+@pytest.fixture
+def ipv6(t):
+    if not has_ipv6():
+        t.skip("this machine has no IPv6")
+
+
+def test_warnings(t):
+    """Unknown keys are logged at warning level."""
     done = check(t, "logLevel=warn\nadminPort=9990\nautopurge.purgeInteval=12\nsnapCount=1\n")
     t.eq(done.returncode, 0, "status")
     lines = done.stderr.splitlines()
@@ -35,13 +45,16 @@ def warnings(t):
     t.ok("did you mean autopurge.purgeInterval?" in lines[1], lines[1])
 
 
-def all_problems(t):
+def test_all_problems(t):
+    """--check lists all problems."""
     done = check(t, "skipACL=true\nadminPort=9990\ndataDri=x\nclientPort=70000\nsnapCount=1\n")
     t.eq((done.returncode, done.stdout), (1, ""), "status and standard output")
     t.eq([line.split("zoo.cfg:")[1][0] for line in done.stderr.splitlines()], list("1234"), "each problem once")
 
 
-def wildcards(t):
+@pytest.mark.usefixtures("own_network", "ipv6")
+def test_wildcards(t):
+    """Either wildcard address serves IPv4 and IPv6."""
     for address in ("0.0.0.0", "::", "[0:0:0:0:0:0:0:0]"):
         with t.server({"clientPortAddress": address}) as server:
             for host in ("127.0.0.1", "::1"):
@@ -56,31 +69,13 @@ def has_ipv6():
     return True
 
 
-def sample_marks_keys_that_act_by_presence(t):
-    """test_conf.c compares the configuration that each line gives. It cannot see what the server makes of that."""
+def test_sample_marks_keys_that_act_by_presence(t):
+    """The sample marks keys that act by their presence.
+
+    test_conf.c compares the configuration that each line gives. It cannot see what the server makes of that."""
     daemon = pathlib.Path(pandotest.ROOT, "daemon")
     asked = {key for path in daemon.rglob("*.c") if path.parent.name != "conf"
              for key in re.findall(r'run_conf_given_at\([^,]+,\s*"(.*?)"\)\s*[!=]=', path.read_text())}
     marked = re.findall(r"^# Unless set.*\n#(.*?)=", (daemon / "conf/pando.conf.sample").read_text(), re.M)
     t.ok("stateIntervalMs" in asked, "the search finds such keys")
     t.eq(asked - set(marked), set(), "keys that the sample presents as defaults")
-
-
-def main():
-    ensemble.enter()  # listening on all addresses must not expose a server
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("these are pandod's own messages")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("unknown keys are logged at warning level", warnings)
-    runner.run("--check lists all problems", all_problems)
-    runner.run("the sample marks keys that act by their presence", sample_marks_keys_that_act_by_presence)
-    if ensemble.uncuttable is None and has_ipv6():
-        runner.run("either wildcard address serves IPv4 and IPv6", wildcards)
-    else:
-        print("# wildcard addresses are not tested: no network namespace, or no IPv6")
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

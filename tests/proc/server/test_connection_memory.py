@@ -1,26 +1,24 @@
-#!/usr/bin/env python3
 """More connections than a container has memory for. The server survives, keeps the client that came first, disconnects
 others only when the container is nearly full, and takes connections again once the crowd has left."""
 
 import contextlib
 import json
-import pathlib
 import resource
 import select
 import signal
 import socket
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import cgroups  # noqa: E402
-import pandotest  # noqa: E402
-import traffic  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
+import bulk
+import cgroups
+import pandotest
+import traffic
+import web
+import zkwire
+
+pytestmark = [pytest.mark.no_asan, pytest.mark.needs("etcd")]
 
 MIB, PATIENCE = 1 << 20, 600
 FILES_MIN = 16000
@@ -125,7 +123,18 @@ class Member:
         return False
 
 
-def writers_beside_watchers(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if pandotest.sanitized(t.server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if files < FILES_MIN:
+        pandotest.skip(f"it needs a limit of {FILES_MIN} open files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+
+
+def test_writers_beside_watchers(t):
+    """7,000 writers beside 5,000 watchers and a nearly full tree."""
     with contextlib.ExitStack() as stack:
         member = Member(t, stack, 256, 0.8)
         member.watch(member.gather(5000), 50)
@@ -142,8 +151,10 @@ def is_answered(sock, start=b""):
     return False
 
 
-def unread_requests(t):
-    """Cgroup v1 does not kill for socket buffers, so the sum shows what v2 would do."""
+def test_unread_requests(t):
+    """Requests that wait unread in 85 % of the container.
+
+    Cgroup v1 does not kill for socket buffers, so the sum shows what v2 would do."""
     with contextlib.ExitStack() as stack:
         member = Member(t, stack, 256, 0.8)
         member.group.count_sockets()
@@ -155,7 +166,11 @@ def unread_requests(t):
         member.check()
 
 
-def short_http_writes(t, is_chunked):
+@pytest.mark.parametrize("is_chunked", [
+    pytest.param(False, id="5,000 HTTP writes of 20 kB at once"),
+    pytest.param(True, id="5,000 chunked HTTP writes of 16 kB at once"),
+])
+def test_short_http_writes(t, is_chunked):
     """Each takes four times its size once it has been read. The first client stays, and most writes succeed."""
     request = traffic.Http("http", "PUT /v1/nodes/value", bytes(20000)).text
     if is_chunked:
@@ -185,7 +200,12 @@ def dial_with_lease(member, port, lease):
     return sock
 
 
-def waiting_campaigns(t, count, size, tree_share):
+@pytest.mark.parametrize("count, size, tree_share", [
+    pytest.param(1000, 16000, 0.8, id="puts beside 1,000 waiting campaigns of 16 kB"),
+    pytest.param(400, 40000, 0.8, id="puts beside 400 waiting campaigns of 40 kB"),
+    pytest.param(600, 100000, 0.4, id="puts beside 600 waiting campaigns of 100 kB"),
+])
+def test_waiting_campaigns(t, count, size, tree_share):
     """Requests that may wait for ever keep no others from being served."""
     with contextlib.ExitStack() as stack:
         port = web.Port(patience=PATIENCE)
@@ -206,8 +226,10 @@ def waiting_campaigns(t, count, size, tree_share):
             t.ok(is_answered(sock, b"HTTP/1.1 200"), f"a put of {put_size} bytes")
 
 
-def campaigns_at_once(t):
-    """A campaign whose key is still being put counts for admission, so a burst waits instead of being refused."""
+def test_campaigns_at_once(t):
+    """2,000 campaigns of 20 kB at once, each in its own election.
+
+    A campaign whose key is still being put counts for admission, so a burst waits instead of being refused."""
     with contextlib.ExitStack() as stack:
         port = web.Port(patience=PATIENCE)
         member = Member(t, stack, 256, 0.3, {"etcdAddress": port.address, "httpMaxConnectionsPerAddress": 0})
@@ -221,36 +243,15 @@ def campaigns_at_once(t):
         t.eq(sum(is_answered(sock, b"HTTP/1.1 200") for sock in sockets), len(sockets), "campaigns that win")
 
 
-def idle_clients(t, mib, shake=True):
+@pytest.mark.parametrize("mib, shake", [
+    pytest.param(256, True, id="idle clients in 256 MiB"),
+    pytest.param(80, True, id="idle clients beyond maxSessions, which never close"),
+    pytest.param(80, False, id="connections that send nothing"),
+])
+def test_idle_clients(t, mib, shake):
     with contextlib.ExitStack() as stack:
         member = Member(t, stack, mib, 0)
         member.group.count_sockets()  # otherwise a recent kernel leaves most of a socket out of kernel_bytes
         for _ in range(30):
             member.gather(500, shake)
         member.check()
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    if pandotest.sanitized(t.server_class.path):
-        pandotest.skip("a sanitizer's memory would count")
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    if files < FILES_MIN:
-        pandotest.skip(f"it needs a limit of {FILES_MIN} open files")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    t.run("7,000 writers beside 5,000 watchers and a nearly full tree", writers_beside_watchers)
-    t.run("requests that wait unread in 85 % of the container", unread_requests)
-    t.run("5,000 HTTP writes of 20 kB at once", short_http_writes, False)
-    t.run("5,000 chunked HTTP writes of 16 kB at once", short_http_writes, True)
-    t.run("puts beside 1,000 waiting campaigns of 16 kB", waiting_campaigns, 1000, 16000, 0.8)
-    t.run("puts beside 400 waiting campaigns of 40 kB", waiting_campaigns, 400, 40000, 0.8)
-    t.run("puts beside 600 waiting campaigns of 100 kB", waiting_campaigns, 600, 100000, 0.4)
-    t.run("2,000 campaigns of 20 kB at once, each in its own election", campaigns_at_once)
-    t.run("idle clients in 256 MiB", idle_clients, 256)
-    t.run("idle clients beyond maxSessions, which never close", idle_clients, 80)
-    t.run("connections that send nothing", idle_clients, 80, False)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pandod as a program: command line, start, errors, messages, end."""
 
 import json
@@ -7,16 +6,15 @@ import re
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import free_port, wait_until  # noqa: E402
+import pandotest
+import zkwire
+from pandotest import free_port, wait_until
+
+pytestmark = pytest.mark.threads
 
 # Long enough for the slowest machine and sanitizer, short enough to see a hang for what it is.
 PATIENCE = 60
@@ -50,7 +48,14 @@ def refused(t, what, wanted, *args, cwd=None):
     return err
 
 
-def start_line(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if t.server_class.real:
+        pandotest.skip("these are pandod's own manners")
+
+
+def test_start_line(t):
+    """Start: one line with address, folder, zxid, nodes and time."""
     with t.server() as s:
         lines = [line for line in s.output.lines if "serving" in line]
         t.eq(len(lines), 1, "lines that say serving")
@@ -76,8 +81,10 @@ def start_line(t):
              % line)
 
 
-def defaults(t):
-    """Without --listen the port is 2181, which may be taken here: so only the folder is looked at,
+def test_defaults(t):
+    """Start: ./pando-data by default.
+
+    Without --listen the port is 2181, which may be taken here: so only the folder is looked at,
     and that by --set clientPort."""
     with tempfile.TemporaryDirectory() as folder:
         port = free_port()
@@ -97,7 +104,8 @@ def defaults(t):
             output.thread.join()
 
 
-def version_and_check(t):
+def test_version_and_check(t):
+    """Command line: --version and --check."""
     status, out, err = run("--version")
     t.eq(status, 0, "--version: status")
     t.ok(re.search(r"pandod? .*\d+\.\d+", out), "--version: %r %r" % (out, err))
@@ -120,7 +128,8 @@ def version_and_check(t):
                 "--check")
 
 
-def bad_command_lines(t):
+def test_bad_command_lines(t):
+    """Command line: errors."""
     with tempfile.TemporaryDirectory() as folder:
         data = os.path.join(folder, "data")
         address = ["--data", data, "--listen", "127.0.0.1:%d" % free_port()]
@@ -146,7 +155,8 @@ def bad_command_lines(t):
                 "minSessionTimeout=9000", "--set", "maxSessionTimeout=1000")
 
 
-def bad_files(t):
+def test_bad_files(t):
+    """Configuration file: errors name file, line and the nearest key."""
     with tempfile.TemporaryDirectory() as folder:
         for what, text, wanted in (
                 ("a misspelt guarding key", "tickTime=2000\ndataDri=x\n", ["f.cfg:2", "dataDri", "dataDir"]),
@@ -161,8 +171,10 @@ def bad_files(t):
             refused(t, what, wanted, "-c", path, cwd=folder)
 
 
-def zoo_cfg(t):
-    """A zoo.cfg as it comes with the reference, with comments, spaces and what has no meaning
+def test_zoo_cfg(t):
+    """Configuration file: a zoo.cfg works.
+
+    A zoo.cfg as it comes with the reference, with comments, spaces and what has no meaning
     here."""
     with tempfile.TemporaryDirectory() as folder:
         port = free_port()
@@ -203,7 +215,8 @@ def zoo_cfg(t):
             output.thread.join()
 
 
-def second_server(t):
+def test_second_server(t):
+    """Folder: a second server is refused and the first one named."""
     with t.server() as s:
         with s.client() as c:
             c.must("create", "/a", b"1")
@@ -221,7 +234,7 @@ def second_server(t):
                 "--set", "dataLogDir=" + logs, "--listen", "127.0.0.1:%d" % free_port())
 
 
-def port_in_use(t):
+def test_port_in_use(t):
     with socket.socket() as other, tempfile.TemporaryDirectory() as folder:
         other.bind(("127.0.0.1", 0))
         other.listen()
@@ -235,7 +248,8 @@ def port_in_use(t):
         t.eq(s.word("ruok"), "imok", "the other goes on")
 
 
-def bad_folders(t):
+def test_bad_folders(t):
+    """Folder: not writable."""
     with tempfile.TemporaryDirectory() as folder:
         address = ["--listen", "127.0.0.1:%d" % free_port()]
         path = write(folder, "file", "not a folder\n")
@@ -249,7 +263,8 @@ def bad_folders(t):
             t.eq(left.read(), "not a folder\n", "the file is as it was")
 
 
-def sigterm(t):
+def test_sigterm(t):
+    """SIGTERM: answers what it has read, status 0."""
     for turn in range(5):
         with t.server() as s:
             c = s.client()
@@ -272,7 +287,8 @@ def sigterm(t):
                      "what was done is what was answered, %d" % turn)
 
 
-def sigterm_idle(t):
+def test_sigterm_idle(t):
+    """SIGTERM: with idle clients."""
     with t.server() as s:
         clients = [s.client() for _ in range(20)]
         clients[0].must("create", "/e", b"", flags=zkwire.EPHEMERAL)
@@ -291,7 +307,8 @@ def sigterm_idle(t):
         t.eq(s.word("ruok"), "imok", "started again")
 
 
-def restarts(t):
+def test_restarts(t):
+    """Restart: all is there, again and again."""
     with t.server() as s:
         zxid = 0
         for n in range(8):
@@ -317,7 +334,8 @@ def restarts(t):
             t.eq(c.must("exists", "/").num_children, 3010, "three thousand in a multi")
 
 
-def set_aside(t):
+def test_set_aside(t):
+    """Folder: --set-aside keeps what was there, and begins anew."""
     with t.server() as s:
         with s.client() as c:
             c.must("create", "/kept")
@@ -349,7 +367,8 @@ def set_aside(t):
         t.ok(os.path.exists(os.path.join(elsewhere, "aside-3", "log")), "the log is kept where it was")
 
 
-def json_log(t):
+def test_json_log(t):
+    """Log: as JSON."""
     with (tempfile.TemporaryDirectory(prefix="pando-test-bäume") as folder,
           t.server({"logFormat": "json", "logLevel": "debug"}, folder=folder) as s):
         with s.client() as c:
@@ -370,7 +389,8 @@ def json_log(t):
             t.ok(any("level" in key.lower() for key in value), "with a level: %r" % line)
 
 
-def text_log(t):
+def test_text_log(t):
+    """Log: a refused handshake."""
     with t.server() as s:
         before = len(s.output.lines)
         with s.client(shake=False) as c:
@@ -383,7 +403,8 @@ def text_log(t):
         t.eq(s.word("ruok"), "imok", "and the server goes on")
 
 
-def max_client_connections(t):
+def test_max_client_connections(t):
+    """Limits: maxClientCnxns."""
     with t.server({"maxClientCnxns": 3}) as s:
         clients = [s.client() for _ in range(3)]
         with zkwire.Client(s.address, shake=False) as c:
@@ -416,8 +437,10 @@ def listening_ports(pid):
     return ports
 
 
-def one_server_line(t):
-    """It is a server alone, and opens no port that nobody asked for; unless others may join."""
+def test_one_server_line(t):
+    """Ensemble: a single server line.
+
+    It is a server alone, and opens no port that nobody asked for; unless others may join."""
     peer = free_port()
     line = "zoo1.invalid:%d:3888" % peer
     with t.server({"server.1": line}) as s:
@@ -430,7 +453,8 @@ def one_server_line(t):
             c.must("create", "/a")
 
 
-def max_buffer(t):
+def test_max_buffer(t):
+    """Limits: jute.maxbuffer."""
     with t.server({"jute.maxbuffer": 10000}) as s:
         with s.client() as c:
             c.must("create", "/a", b"x" * 9900)
@@ -444,7 +468,8 @@ def max_buffer(t):
             t.eq(len(c.must("get", "/a")[0]), 4000000, "four megabytes, after a restart")
 
 
-def skip_acl(t):
+def test_skip_acl(t):
+    """Settings: skipACL."""
     with t.server({"skipACL": "yes"}) as s, s.client() as c:
         c.must("create", "/a", b"", zkwire.acl_world(0))
         t.eq(c.err("get", "/a"), 0, "getData without READ")
@@ -454,7 +479,8 @@ def skip_acl(t):
         t.eq(c.err("set_acl", "/a"), 0, "setACL without ADMIN")
 
 
-def several_io_threads(t):
+def test_several_io_threads(t):
+    """Settings: ioThreads."""
     for threads in (1, 3):
         with t.server({"ioThreads": threads}) as s:
             clients = [s.client() for _ in range(12)]
@@ -472,8 +498,10 @@ def several_io_threads(t):
                          % threads)
 
 
-def many_are_told_at_once(t):
-    """Two threads write to them: nothing may be lost or come twice, also where the kernel takes only a part, or a
+def test_many_are_told_at_once(t):
+    """Events: to many connections at once.
+
+    Two threads write to them: nothing may be lost or come twice, also where the kernel takes only a part, or a
     client has gone."""
     path, rounds = "/" + "x" * 700000, 20
     with t.server({"ioThreads": 1, "maxClientCnxns": 0}) as s, s.client(timeout=40000) as writer:
@@ -488,8 +516,10 @@ def many_are_told_at_once(t):
             t.eq(c.take_events(), [(zkwire.CHILD, "/")] * rounds, "short events")
 
 
-def lone_writes(t):
-    """They would wake the core thread twice each. What a thread that stands in leaves undone, the sleeper does: an
+def test_lone_writes(t):
+    """Threads: a lone write passes few of them.
+
+    They would wake the core thread twice each. What a thread that stands in leaves undone, the sleeper does: an
     answer of which the kernel takes only a part, requests that waited for the write."""
     def core_switches():
         with open("/proc/%d/status" % s.process.pid, encoding="ascii") as status:
@@ -510,43 +540,3 @@ def lone_writes(t):
         t.eq(slow.take_events(), [(zkwire.CHANGED, "/")], "the event behind them")
         c.send_bytes(c.encode("set", "/", b"behind") + c.encode("get", "/"))
         t.eq([c.recv().err for _ in range(2)], [0, 0], "a read behind a write")
-
-
-TESTS = [
-    ("start: one line with address, folder, zxid, nodes and time", start_line),
-    ("start: ./pando-data by default", defaults),
-    ("command line: --version and --check", version_and_check),
-    ("command line: errors", bad_command_lines),
-    ("configuration file: errors name file, line and the nearest key", bad_files),
-    ("configuration file: a zoo.cfg works", zoo_cfg),
-    ("folder: a second server is refused and the first one named", second_server),
-    ("port: in use", port_in_use),
-    ("folder: not writable", bad_folders),
-    ("SIGTERM: answers what it has read, status 0", sigterm),
-    ("SIGTERM: with idle clients", sigterm_idle),
-    ("restart: all is there, again and again", restarts),
-    ("folder: --set-aside keeps what was there, and begins anew", set_aside),
-    ("log: as JSON", json_log),
-    ("log: a refused handshake", text_log),
-    ("limits: maxClientCnxns", max_client_connections),
-    ("limits: jute.maxbuffer", max_buffer),
-    ("ensemble: a single server line", one_server_line),
-    ("settings: skipACL", skip_acl),
-    ("settings: ioThreads", several_io_threads),
-    ("events: to many connections at once", many_are_told_at_once),
-    ("threads: a lone write passes few of them", lone_writes),
-]
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if server_class.real:
-        pandotest.skip("these are pandod's own manners")
-    runner = pandotest.Runner(options, server_class)
-    for name, function in TESTS:
-        runner.run(name, function)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,26 +1,20 @@
-#!/usr/bin/env python3
 """The harnesses fail a case in which a server exits unexpectedly, although the case never uses it again."""
 
-import contextlib
-import io
 import os
-import pathlib
 import resource
 import select
 import signal
-import sys
-import types
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-from light_hosts import QUICK, LightHosts  # noqa: E402
+import ensemble
+import exits
+import pidfds
+from light_hosts import QUICK, LightHosts
 
 
 def end_behind_its_back(pid, how):
-    process = os.pidfd_open(pid)
+    process = pidfds.of(pid)
     os.kill(pid, how)
     select.select([process], [], [])
     os.close(process)
@@ -50,29 +44,27 @@ def host(t, how):
         d.on(1, "systemctl start pandod")
 
 
-def verdict(t, scenario, how, wanted):
-    if scenario is host and ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    inner = pandotest.Runner(types.SimpleNamespace(only=None), t.server_class)
-    with contextlib.redirect_stdout(io.StringIO()) as out:
-        inner.run("a case", lambda _: inner.checked(scenario, inner, how))
-    t.eq([failure.split("\n")[0] for failure in inner.failures], [wanted] if wanted else [], out.getvalue())
+EXITED = "a server exited unexpectedly, with status %d"
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
     ensemble.enter()
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    exited = "a server exited unexpectedly, with status %d"
-    for scenario, how, wanted in [(follower, signal.SIGABRT, exited % -6),
-                                  (restarted_server, signal.SIGKILL, exited % -9),
-                                  (restarted_server, signal.SIGTERM, exited % 0),
-                                  (awaited_server, signal.SIGABRT, exited % -6),
-                                  (awaited_server, signal.SIGTERM, None),
-                                  (host, signal.SIGABRT, "a host's pandod died of SIGABRT")]:
-        t.run(f"{scenario.__name__.replace('_', ' ')}, {how.name}", verdict, scenario, how, wanted)
-    t.finish()
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("scenario, how, wanted", [
+    pytest.param(scenario, how, wanted, id=f"{scenario.__name__}-{how.name}") for scenario, how, wanted in [
+        (follower, signal.SIGABRT, EXITED % -6),
+        (restarted_server, signal.SIGKILL, EXITED % -9),
+        (restarted_server, signal.SIGTERM, EXITED % 0),
+        (awaited_server, signal.SIGABRT, EXITED % -6),
+        (awaited_server, signal.SIGTERM, None),
+        (host, signal.SIGABRT, "a host's pandod died of SIGABRT")]])
+def test_what_is_found(t, scenario, how, wanted):
+    """tests/tidy/test_verdicts.py shows that it then fails the case."""
+    if scenario is host:
+        ensemble.must_enter()
+    scenario(t, how)
+    found = exits.take()
+    t.eq([failure.split("\n")[0] for failure in found], [wanted] if wanted else [], "\n".join(found))

@@ -1,19 +1,26 @@
-#!/usr/bin/env python3
 """A member can apply what it has accepted: the largest removals fit into a real memory cgroup, beside a full tree."""
 
 import contextlib
-import pathlib
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import cgroups  # noqa: E402
-import etcd_cluster  # noqa: E402
-import grpc_wire  # noqa: E402
-import pandotest  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import bulk
+import cgroups
+import etcd_cluster
+import grpc_wire
+import pandotest
+from pandotest import metric, wait_until
+from variants import Variant
+
+OPTIONS = {
+    "mib": 256,  # the server's memory
+    "all": True,  # or only the first case
+}
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan, all=False),
+    Variant("256", pytest.mark.long),
+    Variant("1024", pytest.mark.long, mib=1024),
+]
 
 SESSION_MS, PATIENCE = 1200000, 600
 EPHEMERAL = 1
@@ -49,7 +56,19 @@ def fill(server):
         list(bulk.fill(client, bytes(3000)))
 
 
-def end_sessions(t, count, path_bytes):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if pandotest.sanitized(t.server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+
+
+@pytest.mark.parametrize("count, path_bytes", [
+    pytest.param(1, 120, id="a session with the most nodes ends"),
+    pytest.param(1, SESSION_PATH_BYTES // SESSION_NODES, id="a session with the longest paths ends",
+                 marks=pytest.mark.when(all=True)),
+    pytest.param(16, 12, id="sessions that fill the tree end together", marks=pytest.mark.when(all=True)),
+])
+def test_end_sessions(t, count, path_bytes):
     with confined(t) as server, contextlib.ExitStack() as stack:
         clients = [stack.enter_context(connect(server)) for _ in range(count)]
         for number, client in enumerate(clients):
@@ -63,7 +82,12 @@ def end_sessions(t, count, path_bytes):
         wait_until(lambda: metric(server, "zk_ephemerals_count") == 0, "the removal", PATIENCE, pause=0.3)
 
 
-def remove_keys(t, method, request):
+@pytest.mark.parametrize("method, fields", [
+    pytest.param("KV/DeleteRange", [(1, b"k"), (2, b"l")], id="a prefix with the most keys is deleted"),
+    pytest.param("Lease/LeaseRevoke", [(1, LEASE)], id="a lease with the most keys is revoked"),
+])
+@pytest.mark.when(all=True)
+def test_remove_keys(t, method, fields):
     with confined(t, with_etcd=True) as server, grpc_wire.Connection(server.gateway) as etcd:
         def succeeds(path, message):
             return etcd.call("/etcdserverpb." + path, message).status[0] == 0
@@ -74,23 +98,5 @@ def remove_keys(t, method, request):
         all(succeeds("KV/Txn", map(put, range(first, first + TXN_OPS))) for first in range(0, KEYS, TXN_OPS))
         fill(server)
         before = metric(server, "zk_znode_count")
-        t.ok(succeeds(method, request), "the removal")
+        t.ok(succeeds(method, fields), "the removal")
         t.ok(before - metric(server, "zk_znode_count") > KEYS / 2, "many keys are gone")
-
-
-def main():
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--mib", type=int, default=256, help="the server's memory"))
-    if pandotest.sanitized(server_class.path):
-        pandotest.skip("a sanitizer's memory would count")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("a session with the most nodes ends", end_sessions, 1, 120)
-    runner.run("a session with the longest paths ends", end_sessions, 1, SESSION_PATH_BYTES // SESSION_NODES)
-    runner.run("sessions that fill the tree end together", end_sessions, 16, 12)
-    runner.run("a prefix with the most keys is deleted", remove_keys, "KV/DeleteRange", [(1, b"k"), (2, b"l")])
-    runner.run("a lease with the most keys is revoked", remove_keys, "Lease/LeaseRevoke", [(1, LEASE)])
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

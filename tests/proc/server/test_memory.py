@@ -1,23 +1,21 @@
-#!/usr/bin/env python3
 """The memory budget with real processes: growth is refused before memory runs out, and everything else goes on."""
 
 import contextlib
 import errno
-import pathlib
 import subprocess
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import disks  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from slow_links import SMALL_LOG, outgrow_log  # noqa: E402
-from zkwire import NONODE, OK  # noqa: E402
+import disks
+import pandotest
+from command import TOOL
+from ensemble import Ensemble
+from pandotest import wait_until
+from slow_links import SMALL_LOG, outgrow_log
+from zkwire import NONODE, OK
+
+pytestmark = [pytest.mark.slow, pytest.mark.no_asan]
 
 SYSTEMERROR = -1
 VALUE = b"x" * 100000
@@ -62,7 +60,9 @@ def overwrite(server, paths):
             client.must("set", path, VALUE)
 
 
-def under_rlimit(t):
+@pytest.mark.needs("no sanitizer")  # their shadow memory is above any rlimit
+def test_under_rlimit(t):
+    """Under an rlimit: filling, restarting, catching up and deleting."""
     with Ensemble(t.server_class, settings=SMALL_SEGMENTS, before=["prlimit", "--data=300000000"]) as e:
         leader = e.wait_whole()
         with leader.client() as client:
@@ -109,8 +109,10 @@ def under_rlimit(t):
             t.eq(client.err("create", "/more", VALUE), OK, "the tree grows again")
 
 
-def failed_snapshot(t):
-    """Only after loading a snapshot does a member write to it, so that is where its disk fails, and then hangs."""
+def test_failed_snapshot(t):
+    """A member frees its tree for a snapshot, and reloads it after a failure.
+
+    Only after loading a snapshot does a member write to it, so that is where its disk fails, and then hangs."""
     with Ensemble(t.server_class, settings=SMALL_LOG) as e:
         follower = e.others(e.wait_whole())[0]
         with follower.client() as client:
@@ -139,7 +141,8 @@ def failed_snapshot(t):
         t.eq(pandotest.metric(follower, "zk_znode_count"), nodes + 3 * 16, "nodes after the next snapshot")
 
 
-def smallest_member(t):
+def test_smallest_member(t):
+    """The smallest member's budget is in force."""
     with Ensemble(t.server_class, settings={"memoryBudgetBytes": "1g"}, start=False) as e:
         e[3].own["memoryBudgetBytes"] = "32m"
         for server in e:
@@ -166,8 +169,10 @@ def smallest_member(t):
         logs(e[1], "the tree fits the memory budget again")
 
 
-def forwarding_after_failover(t):
-    """The follower resends more writes to the new leader than its queue for one peer holds."""
+def test_forwarding_after_failover(t):
+    """Forwarded writes fit a small peer queue.
+
+    The follower resends more writes to the new leader than its queue for one peer holds."""
     with Ensemble(t.server_class, count=5, settings={"memoryBudgetBytes": "256m", "ioThreads": 1}) as e:
         leader = e.wait_whole()
         follower, *others = e.others(leader)
@@ -187,7 +192,8 @@ def forwarding_after_failover(t):
         t.ok("too slowly" not in follower.stderr(), "no connection was dropped")
 
 
-def already_too_large(t):
+def test_already_too_large(t):
+    """A server whose data exceed its budget starts."""
     with t.server({"memoryBudgetBytes": "64m"}) as server:
         paths = fill(server, "/n")
         server.kill9()
@@ -202,7 +208,8 @@ def already_too_large(t):
             wait_until(lambda: client.err("create", "/more") == OK, "the tree grows again")
 
 
-def full_of_children(t):
+def test_full_of_children(t):
+    """Children that fill the tree exceed the clients' share."""
     with t.server({"memoryBudgetBytes": "128m", "maxSessionTimeout": SESSION_MS}) as server, \
             server.client(timeout=SESSION_MS) as client:
         client.must("create", "/queue")
@@ -210,43 +217,26 @@ def full_of_children(t):
         t.eq(len(client.must("children", "/queue")), len(paths), "they can be listed, and so deleted")
 
 
-def acls_count(t):
+def test_acls_count(t):
     with t.server({"memoryBudgetBytes": "16m"}) as server, server.client() as client:
         errors = [client.err("create", f"/n{n}", b"", [(31, "digest", f"{n}{'u' * 100000}:hash")]) for n in range(100)]
         t.eq((errors[0], errors[-1]), (OK, SYSTEMERROR), "10 MB of distinct ACLs do not fit")
 
 
-def too_large_for_budget(t):
+def test_too_large_for_budget(t):
+    """A write whose copies exceed the budget is refused."""
     with t.server({"memoryBudgetBytes": "128m", "jute.maxbuffer": "16m"}) as server, server.client() as client:
         t.eq(client.err("create", "/large", bytes(15 << 20)), SYSTEMERROR, "its copies would not fit")
         logs(server, "too large for what is left of the memory budget")
         t.eq(client.err("create", "/smaller", bytes(4 << 20)), OK, "a smaller write")
 
 
-def budget_stands_for_a_container(t):
-    """An eighth of such a container holds the full receive buffers of about 150 sockets."""
+def test_budget_stands_for_a_container(t):
+    """A budget is guarded like a container.
+
+    An eighth of such a container holds the full receive buffers of about 150 sockets."""
     with t.server({"memoryBudgetBytes": "256m", "maxClientCnxns": 0}) as server, contextlib.ExitStack() as stack:
         for _ in range(300):
             stack.enter_context(server.client(timeout=SESSION_MS))
         sockets = subprocess.check_output(["ss", "-tmH", "sport", f":{server.port}"], text=True)
         t.ok(f"rb{2 * 65 << 10}," in sockets, "the later sockets have smaller buffers")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, disks.add_option)
-    runner = pandotest.Runner(options, server_class)
-    if not pandotest.sanitized(server_class.path):  # their shadow memory is above any rlimit
-        runner.run("under an rlimit: filling, restarting, catching up and deleting", under_rlimit)
-    runner.run("a member frees its tree for a snapshot, and reloads it after a failure", failed_snapshot)
-    runner.run("the smallest member's budget is in force", smallest_member)
-    runner.run("forwarded writes fit a small peer queue", forwarding_after_failover)
-    runner.run("a server whose data exceed its budget starts", already_too_large)
-    runner.run("children that fill the tree exceed the clients' share", full_of_children)
-    runner.run("ACLs count", acls_count)
-    runner.run("a write whose copies exceed the budget is refused", too_large_for_budget)
-    runner.run("a budget is guarded like a container", budget_stands_for_a_container)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

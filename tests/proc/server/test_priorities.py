@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The priorities for memory in pandod(8), on three members in real cgroups. A seed draws the crowds and their requests,
 their link, the tree and a fault. Whatever it draws:
 
@@ -18,7 +17,6 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
-import os
 import pathlib
 import random
 import re
@@ -29,22 +27,38 @@ import threading
 import time
 import typing
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import cgroups  # noqa: E402
-import crowd  # noqa: E402
-import ensemble  # noqa: E402
-import grpc_wire  # noqa: E402
-import pandotest  # noqa: E402
-import traffic  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from command import expect, pando  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from slow_links import preloaded  # noqa: E402
-from traffic import Crowd  # noqa: E402
+import built
+import bulk
+import cgroups
+import crowding
+import ensemble
+import grpc_wire
+import pandotest
+import traffic
+import web
+import zkwire
+from command import expect, pando
+from pandotest import wait_until
+from slow_links import preloaded
+from traffic import Crowd
+from variants import Variant
+
+OPTIONS = {
+    "seed": 1,  # the first seed
+    "count": 2,  # the number of seeds
+    "known": False,  # also the situations that are known to be hard
+    "mib": 256,  # each member's memory
+    "ticks": None,  # for how long the crowds go on, if not for LOAD_TICKS
+}
+pytestmark = pytest.mark.needs("etcd")
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan, seed=7),
+    Variant("known", pytest.mark.slow, pytest.mark.no_asan, count=1, known=True),
+    Variant("long", pytest.mark.long, seed=2, count=47),
+    Variant("1024", pytest.mark.long, count=6, known=True, mib=1024),
+]
 
 MIB, PATIENCE, TRIES = 1 << 20, 600, 600
 CROWD_WIRE = 9
@@ -167,7 +181,7 @@ class Meter:
         group.count_sockets()
 
     def prefix(self):
-        modules = " ".join(os.environ[name] for name in ("PANDO_HEAP_COUNTER", "PANDO_FAULTY_DISK"))
+        modules = f"{built.HEAP_COUNTER} {built.FAULTY_DISK}"
         return self.group.prefix + preloaded(modules, PANDO_HEAP_FILE=self.heap_file, PANDO_FAULTS=self.faults_file)
 
     def gauges(self):
@@ -319,7 +333,7 @@ def start_members(t, stack):
     e.prefix = lambda number: e.wires.prefix(number) + e[number].meter.prefix()
     for server, group in zip(e, groups):
         with e.wires.inside(server.number):
-            crowd.use_reno()
+            crowding.use_reno()
         server.meter = Meter(server, group)
         server.start()
     return e
@@ -331,9 +345,9 @@ def crowds(t, e, target, situation):
     counts, distance = collections.Counter(), contextlib.nullcontext()
     e.wires.join(CROWD_WIRE)
     if situation.mbit:
-        crowd.narrow_wire(CROWD_WIRE, situation.mbit)
+        crowding.narrow_wire(CROWD_WIRE, situation.mbit)
     if situation.round_trip_us:
-        distance = e.wires.delay(os.environ["PANDO_DELAY_LINE"], (target.number, CROWD_WIRE), situation.round_trip_us)
+        distance = e.wires.delay(built.DELAY_LINE, (target.number, CROWD_WIRE), situation.round_trip_us)
     words = [sys.executable, "-B", traffic.__file__, target.host, json.dumps(situation.crowds)]
     with distance, subprocess.Popen(e.wires.prefix(CROWD_WIRE) + words, stdin=subprocess.PIPE,
                                     stdout=subprocess.PIPE) as process:
@@ -373,7 +387,16 @@ def check_full_tree(t, server, value, paths, empty_bytes):
     t.ok(charged <= OVERCHARGE_MAX * taken, "a tree that refuses writes takes about what it is charged")
 
 
-def page_a_full_directory(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if pandotest.sanitized(t.server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    ensemble.enter()
+
+
+def test_page_a_full_directory(t):
+    """An index beside a nearly full tree."""
     with t.server({"memoryBudgetBytes": "128m"}) as server, connect(server) as client:
         def gauge(name):
             return pandotest.metric(server, f"zk_pando_{name}_bytes")
@@ -387,7 +410,9 @@ def page_a_full_directory(t):
         t.eq(client.err("create", "/after"), zkwire.OK, "a create after the listing")
 
 
-def endure(t, situation):
+@pytest.mark.parametrize_by("situation", lambda options: (KNOWN if options.known else {}) | {
+    f"seed {seed}": draw(seed) for seed in range(options.seed, options.seed + options.count)})
+def test_situation(t, situation):
     print("#", situation, flush=True)
     if ensemble.uncuttable:
         pandotest.lacks_privilege(ensemble.uncuttable)
@@ -404,7 +429,7 @@ def endure(t, situation):
         for server in e:
             threading.Thread(target=server.meter.watch_cgroup, args=[bystanders.has_ended]).start()
         with crowds(t, e, target, situation) as counts:
-            while bystanders.ticks < t.options.ticks and not bystanders.has_ended.wait(TICK_S):
+            while bystanders.ticks < (t.options.ticks or LOAD_TICKS) and not bystanders.has_ended.wait(TICK_S):
                 if bystanders.ticks == situation.fault_tick:
                     strike(situation.fault, e, target, other, owners)
                 for server in e.running():
@@ -431,29 +456,3 @@ def endure(t, situation):
         wait_until(lambda: target.process.poll() is not None or target.mode(), "the restart", PATIENCE, pause=0.1)
         if situation.filling_bytes:
             check_full_tree(t, target, bytes(situation.filling_bytes), paths, empty_bytes)
-
-
-def add_options(parser):
-    parser.add_argument("--seed", type=int, default=1, help="the first seed")
-    parser.add_argument("--count", type=int, default=2, help="the number of seeds")
-    parser.add_argument("--known", action="store_true", help="also the situations that are known to be hard")
-    parser.add_argument("--mib", type=int, default=256, help="each member's memory")
-    parser.add_argument("--ticks", type=int, default=LOAD_TICKS, help="for how long the crowds go on")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
-    if pandotest.sanitized(t.server_class.path):
-        pandotest.skip("a sanitizer's memory would count")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    ensemble.enter()
-    t.run("an index beside a nearly full tree", page_a_full_directory)
-    for name, situation in KNOWN.items() if t.options.known else ():
-        t.run(name, endure, situation)
-    for seed in range(t.options.seed, t.options.seed + t.options.count):
-        t.run(f"seed {seed}", endure, draw(seed))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

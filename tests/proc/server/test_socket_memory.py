@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
 """The kernel's memory for clients that have stalled, which cgroup v2 charges to the server's container."""
 
 import contextlib
 import pathlib
 import socket
 import struct
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
-
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import pandotest
+import zkwire
+from pandotest import metric, wait_until
 
 KIB, MIB = 1 << 10, 1 << 20
 LONG = 600000
@@ -34,7 +29,8 @@ def stall(stack, server, count, requests=8, op="get"):
     return client
 
 
-def every_port(t):
+def test_every_port(t):
+    """A stalled reader leaves little in its socket."""
     http, consul = pandotest.free_port(), pandotest.free_port()
     settings = {**SETTINGS, "httpAddress": f"127.0.0.1:{http}", "consulAddress": f"127.0.0.1:{consul}"}
     with t.server(settings) as s, s.client() as c, contextlib.ExitStack() as stack:
@@ -53,8 +49,10 @@ def every_port(t):
         t.eq({len(reader.recv().value[0]) for _ in range(8)}, {500000}, "a reader that resumes loses nothing")
 
 
-def sockets_count(t):
-    """The replies fit into the socket, so the server itself holds next to nothing."""
+def test_sockets_count(t):
+    """What a socket holds counts as its client's memory.
+
+    The replies fit into the socket, so the server itself holds next to nothing."""
     with t.server(SETTINGS) as s, s.client(timeout=LONG) as c:
         c.must("create", "/small", bytes(2000))
         sent = 0
@@ -67,7 +65,8 @@ def sockets_count(t):
         wait_until(lambda: metric(s, "zk_pando_client_bytes") < 24 * KIB, "it to count no more")
 
 
-def closed_sockets(t):
+def test_closed_sockets(t):
+    """A reader that is disconnected leaves nothing behind."""
     with t.server(SETTINGS) as s, s.client(timeout=LONG) as c, contextlib.ExitStack() as stack:
         c.must("multi", [("create", "/large"), *(("create", f"/large/{n:09000}") for n in range(100))])
         stall(stack, s, 16, op="children")
@@ -77,8 +76,10 @@ def closed_sockets(t):
         t.ok(sum(queued(s.port)) < 3 * MIB, "the kernel holds little")
 
 
-def innocent_watcher(t):
-    """Its watches take more than one thread's part of the limit, but only a fifth of the whole."""
+def test_innocent_watcher(t):
+    """Stalled readers do not cost a watcher its connection.
+
+    Its watches take more than one thread's part of the limit, but only a fifth of the whole."""
     with t.server({**SETTINGS, "ioThreads": 8}) as s, s.client(timeout=LONG) as c, contextlib.ExitStack() as stack:
         c.must("create", "/large", bytes(COPIED_BYTES))
         for i in range(33):
@@ -88,25 +89,13 @@ def innocent_watcher(t):
         t.eq((c.err("exists", "/large"), metric(s, "zk_watch_count")), (zkwire.OK, 33), "the watcher stays")
 
 
-def wide_window(t):
-    """With a window of 128 KiB, each such request would take seven round trips."""
+def test_wide_window(t):
+    """A client with large requests gets a wide window.
+
+    With a window of 128 KiB, each such request would take seven round trips."""
     def window_after_write():
         c.must("set", "/", bytes(900000))
         return struct.unpack_from("I", c.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 256), SND_WND_AT)[0]
 
     with t.server(SETTINGS) as s, s.client(timeout=LONG) as c:
         t.ok(any(window_after_write() > 300 * KIB for _ in range(50)), "the window grows")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    runner.run("a stalled reader leaves little in its socket", every_port)
-    runner.run("what a socket holds counts as its client's memory", sockets_count)
-    runner.run("a reader that is disconnected leaves nothing behind", closed_sockets)
-    runner.run("stalled readers do not cost a watcher its connection", innocent_watcher)
-    runner.run("a client with large requests gets a wide window", wide_window)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
 """A file that pando or pandod would write may be a device, a pipe or a link. None of those is replaced or changed."""
 
 import os
 import pathlib
 import stat
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
-
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
-from datadir import USER  # noqa: E402
-from logins import SUPER_DIGEST, digest_id  # noqa: E402
+import pandotest
+from command import expect, pando
+from datadir import USER
+from logins import SUPER_DIGEST, digest_id
 
 SETTINGS = {SUPER_DIGEST: digest_id(USER), "logSegmentBytes": "4m"}
 SUPER = ("--auth", "digest:" + USER)
@@ -36,7 +31,7 @@ def special_files(t, path):
                 made.unlink()
 
 
-def the_server_names_the_file(t):
+def test_the_server_names_the_file(t):
     for name in ("lock", "state.db", "state.db-wal", "audit/audit.log", "audit/checkpoint", "history.db",
                  "history.db-wal", "history.db-values"):
         with t.server(SETTINGS, port=pandotest.free_port(), start=False) as server:
@@ -53,7 +48,7 @@ def the_server_names_the_file(t):
                 t.ok("is not a regular file" in server.history[-1].text(), f"{name}: {server.last_words()}")
 
 
-def the_command_refuses(t):
+def test_the_command_refuses(t):
     with t.server(SETTINGS) as server:
         path = pathlib.Path(server.folder, "out")
         commands = ("backup", path), ("key", "new", path)
@@ -66,7 +61,7 @@ def the_command_refuses(t):
             t.ok(pando(server, *SUPER, *words)[0] != 0 and path.is_symlink(), f"{words} keeps a link to nothing")
 
 
-def a_purge_reaches_the_target_of_a_link(t):
+def test_a_purge_reaches_the_target_of_a_link(t):
     with t.server(SETTINGS) as server:
         secret = os.urandom(20000)
         with server.client() as client:
@@ -85,14 +80,3 @@ def a_purge_reaches_the_target_of_a_link(t):
         expect(t, pando(server.start(), *SUPER, "history", "purge", "/secret"), 0)
         server.terminate()
         t.eq((link.is_symlink(), has_secret()), (True, False), "the link, and the secret")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in the_server_names_the_file, the_command_refuses, a_purge_reaches_the_target_of_a_link:
-        runner.run(test.__name__, test)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pando backup, pandod --restore and periodic backups, with real servers."""
 
 import base64
@@ -16,18 +15,18 @@ import socket
 import struct
 import subprocess
 import sys
-import tempfile
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL, environment, expect  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+import ensemble
+import pandotest
+import zkwire
+from command import TOOL, environment, expect
+from pandotest import wait_until
+
+pytestmark = [pytest.mark.quick, pytest.mark.threads, pytest.mark.gate(stage="address"),
+              pytest.mark.gate(stage="thread"), pytest.mark.usefixtures("in_a_new_directory")]
 
 OP_BACKUP = 1020
 HEADER = struct.Struct(">8sII16sIQqiQ32s16sI")
@@ -137,7 +136,20 @@ def sample(name):
     return pathlib.Path(pandotest.ROOT, "tests", "fuzz", "corpus", "backup", name).read_bytes()
 
 
-def round_trip(t, server):
+def ensemble_of(t, settings, **kwargs):
+    return ensemble.Ensemble(t.server_class, settings=settings, **kwargs)
+
+
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        with connect(server) as client:
+            fill(client, "", "create")
+        yield server
+
+
+def test_round_trip(t, server):
+    """A restore has what the backup had, in every form."""
     with connect(server) as client:
         client.must("create", "/app", b"data", [(17, "world", "anyone"), (31, "ip", "127.0.0.1")])
         client.must("set", "/app", b"twice")
@@ -181,7 +193,8 @@ def round_trip(t, server):
         t.ok(client.call("set", "/later", b"").zxid > 1 << 60, "--after-zxid")
 
 
-def one_point_in_time(t, server):
+def test_one_point_in_time(t, server):
+    """A backup is of one point in time."""
     with connect(server) as reader, connect(server) as writer:
         values, done = fill(writer, "first"), metric(server, "backups")
         parts = [part(reader, 0)[1], part(reader, 1)[1]]
@@ -225,7 +238,8 @@ def relay(server, cut_after):
         listener.shutdown(socket.SHUT_RDWR)
 
 
-def failures(t, server):
+def test_failures(t, server):
+    """A failure leaves the old file; a lost connection starts over."""
     def small_disk():
         signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
         resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))
@@ -245,7 +259,8 @@ def failures(t, server):
     expect(t, check("kept"), 0, "intact")
 
 
-def progress_bar(t, server):
+def test_progress_bar(t, server):
+    """A terminal gets a progress bar."""
     ours, theirs = pty.openpty()
     words = [TOOL, "-s", server.hosts, "--timeout", "5m", "backup", "b"]
     with subprocess.Popen(words, stdout=theirs, stderr=theirs, env=environment()) as process:
@@ -257,7 +272,8 @@ def progress_bar(t, server):
     t.ok(process.returncode == 0 and b"backup   0% [" in shown and b"\r\033[Kb: saved" in shown, repr(shown))
 
 
-def who_may(t):
+def test_who_may(t):
+    """Who may take a backup."""
     with t.server({**SETTINGS, "backupFromLoopback": "false", "skipACL": "yes"}) as server:
         expect(t, backup(server, "b"), 7, "backupFromLoopback")
     with t.server({**SETTINGS, **SUPER}) as server:
@@ -291,18 +307,8 @@ def zeros(chunks, claimed_chunks):
     return data
 
 
-def expansion(t):
-    pathlib.Path("bomb").write_bytes(zeros(300, 300))
-    expect(t, check("bomb"), 1, "would expand to 281 MiB", "--allow-expansion")
-    expect(t, check("-", input=zeros(300, 300)), 1, "would expand to 281 MiB")
-    expect(t, restore("data", "bomb", "--after-zxid", "0"), 1, "would expand")
-    expect(t, check("bomb", "--allow-expansion"), 0, "intact")
-    pathlib.Path("huge").write_bytes(zeros(1, 1 << 40))
-    expect(t, restore("data", "huge", "--after-zxid", "0", "--allow-expansion"), 1, "MiB free")
-    t.eq(os.listdir("data"), ["lock"], "what the refusals left")
-
-
-def bad_files(t):
+def test_bad_files(t):
+    """Bad files, keys and options."""
     plain, sealed, key = sample("compressed"), sample("encrypted"), ["--key-file", write_key("key")]
     any_clock = ["--after-zxid", "0"]  # this machine's may be behind the samples
     future = plain[:44] + struct.pack(">q", 1 << 47) + plain[52:]
@@ -342,21 +348,63 @@ def bad_files(t):
     expect(t, run(pandotest.Pandod.path, "--check-data", "data"), 0)
 
 
-def silent_client(t):
+def test_from_a_directory(t):
+    """A data directory is restored like a backup."""
+    def files(directory):
+        return {path: path.read_bytes() for path in pathlib.Path(directory).rglob("*") if path.is_file()}
+
+    with t.server(SETTINGS) as server:
+        with connect(server) as client:
+            zxid = client.call("create", "/only-in-the-log", b"kept").zxid
+            client.must("create", "/ephemeral", b"", flags=zkwire.EPHEMERAL)
+            expect(t, restore("data", server.data), 1, "is using this data directory")
+            server.kill9()
+        before = files(server.data)
+        expect(t, restore("data", server.data, "--key-file", write_key("key")), 1, "leave out --key-file")
+        expect(t, restore("data", server.folder), 1, "has no directory log")
+        t.eq(os.listdir("data"), ["lock"], "what the refusals left")
+        expect(t, restore("data", server.data), 0, "ephemeral nodes deleted: 1", "waits 600 s")
+        t.ok(files(server.data) == before, "the source is unchanged")
+    with restored(t, "data") as client:  # whose log is empty
+        t.eq(client.must("get", "/only-in-the-log")[0], b"kept", "the last write")
+        t.ok(client.call("create", "/new", b"").zxid > max(zxid, 1 << 50), "zxids follow the clock")
+    state = pathlib.Path("data/state.db")
+    state.write_bytes(state.read_bytes().replace(b"kept", b"rots"))
+    expect(t, restore("other", "data"), 1, "data: cannot use these data")
+    pathlib.Path("data/state.differs").touch()
+    expect(t, restore("other", "data"), 1, "diverged")
+
+
+def test_expansion(t):
+    """A small file does not fill the disk."""
+    pathlib.Path("bomb").write_bytes(zeros(300, 300))
+    expect(t, check("bomb"), 1, "would expand to 281 MiB", "--allow-expansion")
+    expect(t, check("-", input=zeros(300, 300)), 1, "would expand to 281 MiB")
+    expect(t, restore("data", "bomb", "--after-zxid", "0"), 1, "would expand")
+    expect(t, check("bomb", "--allow-expansion"), 0, "intact")
+    pathlib.Path("huge").write_bytes(zeros(1, 1 << 40))
+    expect(t, restore("data", "huge", "--after-zxid", "0", "--allow-expansion"), 1, "MiB free")
+    t.eq(os.listdir("data"), ["lock"], "what the refusals left")
+
+
+def test_silent_client(t):
+    """A silent client is given up."""
     with t.server({**SETTINGS, "backupIdleTimeoutMs": 100}) as server, connect(server) as client:
         t.eq((metric(server, "backup_age_ms"), part(client, 0)[0]), (None, 0), "no age yet; the first part")
         wait_until(lambda: metric(server, "backup_failures") == 1 and open_copies(server) == 0, "its end")
         t.eq(part(client, 1)[0], zkwire.BADARGUMENTS, "the next part")
 
 
-def full_disk(t):
+def test_full_disk(t):
+    """A backup does not take a server's last disk space."""
     with t.server({**SETTINGS, "diskReserveBytes": "1024g"}) as server:
         if metric(server, "disk_free_bytes") < 1 << 39:  # else no setting makes this disk look full
             expect(t, backup(server, "b"), 10, "lack of disk space")
 
 
-def members(t):
-    with t.ensemble({**SETTINGS, "logRetainBytes": 0}) as e:
+def test_members(t):
+    """Members: from a follower, old ones refused, stalled clients."""
+    with ensemble_of(t, {**SETTINGS, "logRetainBytes": 0}) as e:
         leader = e.wait_whole()
         behind, wiped = e.others(leader)
         with connect(behind) as reader, connect(leader) as writer:
@@ -404,14 +452,15 @@ def members(t):
         wait_until(lambda: open_copies(leader) + open_copies(wiped) == 0, "vanished clients to be released")
 
 
-def the_wait(t):
+def test_the_wait(t):
+    """The wait holds on all members and across a restart."""
     def waits(server):
         wait_until(lambda: WAITING in server.words("diag"), "server %d to wait" % server.number)
         t.ok(not server.probe(), "server %d opens no session" % server.number)
 
     with t.server({**SETTINGS, "maxSessionTimeout": HOUR}) as source:
         expect(t, backup(source, "b"), 0)
-    with t.ensemble({"maxSessionTimeout": 400, "logSegmentBytes": 2 << 20}, start=False) as e:
+    with ensemble_of(t, {"maxSessionTimeout": 400, "logSegmentBytes": 2 << 20}, start=False) as e:
         expect(t, restore(e[1].data, "b"), 0, "waits 3600 s")
         for _ in range(2):
             for server in e:
@@ -425,7 +474,8 @@ def the_wait(t):
         expect(t, run(e[1].path, "--check-data", e[1].data), 0)
 
 
-def periodic(t):
+def test_periodic(t):
+    """Periodic backups, their retention, and the end of the wait."""
     def series():
         return set(glob.glob("backups/pando-*.backup")) - strangers
 
@@ -468,7 +518,7 @@ def periodic(t):
         wait_until(lambda: metric(server, "backup_failures") or metric(server, "backups"), "an attempt")
         if not metric(server, "backups"):  # else no setting makes this disk look full
             t.eq(set(glob.glob("backups/*")), {newest} | strangers, "a full disk is relieved of all but the retained")
-    with t.ensemble({"maxSessionTimeout": 400, "logSegmentBytes": 2 << 20}, start=False) as e:
+    with ensemble_of(t, {"maxSessionTimeout": 400, "logSegmentBytes": 2 << 20}, start=False) as e:
         expect(t, restore(e[1].data, max(series()), "--key-file", key, "--set", "maxSessionTimeout=400", "--set",
                           "minSessionTimeout=400"), 0, "waits 1 s")
         for server in e:
@@ -476,7 +526,8 @@ def periodic(t):
         t.eq(e.wait_whole().metric("zk_global_sessions"), 0, "sessions once the wait is over")
 
 
-def on_request(t):
+def test_on_request(t):
+    """A file in the data directory requests a backup."""
     def ask():
         request.touch()
         wait_until(lambda: not request.exists(), "the end of the requested backup")
@@ -496,64 +547,3 @@ def on_request(t):
         t.eq(glob.glob("backups/pando-*"), series, "the periodic backups")
     with restored(t, answer) as client:
         t.eq(client.must("get", "/later")[0], b"new", "the write from just before the request")
-
-
-def from_a_directory(t):
-    def files(directory):
-        return {path: path.read_bytes() for path in pathlib.Path(directory).rglob("*") if path.is_file()}
-
-    with t.server(SETTINGS) as server:
-        with connect(server) as client:
-            zxid = client.call("create", "/only-in-the-log", b"kept").zxid
-            client.must("create", "/ephemeral", b"", flags=zkwire.EPHEMERAL)
-            expect(t, restore("data", server.data), 1, "is using this data directory")
-            server.kill9()
-        before = files(server.data)
-        expect(t, restore("data", server.data, "--key-file", write_key("key")), 1, "leave out --key-file")
-        expect(t, restore("data", server.folder), 1, "has no directory log")
-        t.eq(os.listdir("data"), ["lock"], "what the refusals left")
-        expect(t, restore("data", server.data), 0, "ephemeral nodes deleted: 1", "waits 600 s")
-        t.ok(files(server.data) == before, "the source is unchanged")
-    with restored(t, "data") as client:  # whose log is empty
-        t.eq(client.must("get", "/only-in-the-log")[0], b"kept", "the last write")
-        t.ok(client.call("create", "/new", b"").zxid > max(zxid, 1 << 50), "zxids follow the clock")
-    state = pathlib.Path("data/state.db")
-    state.write_bytes(state.read_bytes().replace(b"kept", b"rots"))
-    expect(t, restore("other", "data"), 1, "data: cannot use these data")
-    pathlib.Path("data/state.differs").touch()
-    expect(t, restore("other", "data"), 1, "diverged")
-
-
-class Runner(pandotest.Runner):
-    def ensemble(self, settings, **kwargs):
-        return ensemble.Ensemble(self.server_class, settings=settings, **kwargs)
-
-    def run(self, name, function, *args):
-        with tempfile.TemporaryDirectory(prefix="pando-backup-") as directory, contextlib.chdir(directory):
-            super().run(name, function, *args)
-
-
-def main():
-    t = Runner(*pandotest.arguments(__doc__))
-    with t.server(SETTINGS) as server:
-        with connect(server) as client:
-            fill(client, "", "create")
-        t.run("a restore has what the backup had, in every form", round_trip, server)
-        t.run("a backup is of one point in time", one_point_in_time, server)
-        t.run("a failure leaves the old file; a lost connection starts over", failures, server)
-        t.run("a terminal gets a progress bar", progress_bar, server)
-    t.run("who may take a backup", who_may)
-    t.run("bad files, keys and options", bad_files)
-    t.run("a data directory is restored like a backup", from_a_directory)
-    t.run("a small file does not fill the disk", expansion)
-    t.run("a silent client is given up", silent_client)
-    t.run("a backup does not take a server's last disk space", full_disk)
-    t.run("members: from a follower, old ones refused, stalled clients", members)
-    t.run("the wait holds on all members and across a restart", the_wait)
-    t.run("periodic backups, their retention, and the end of the wait", periodic)
-    t.run("a file in the data directory requests a backup", on_request)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,17 @@
-#!/usr/bin/env python3
 """backupCommand hands each periodic backup to a shell command, and reports its failures."""
 
 import os
 import pathlib
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import pandotest
+from command import expect, pando
+from pandotest import metric, wait_until
+
+pytestmark = pytest.mark.threads
 
 DIRECTORY = "it's $HOME; a directory"
 FAILED = "zk_pando_backup_command_failed"
@@ -37,7 +36,8 @@ def has_ended(pid):
     return subprocess.run(["ps", "-o", "stat=", str(int(pid))], capture_output=True, check=False).stdout[:1] in b"Z"
 
 
-def hands_over(t):
+def test_hands_over(t):
+    """It gets the file, again after a stop has interrupted it."""
     with start(t, 'cp "$1" copy; cat >input; ' + HANG) as server:
         child = int(written(server, "pids"))
         expect(t, pando("backup", "--check", pathlib.Path(server.folder, "copy")), 0, "intact")
@@ -55,7 +55,8 @@ def hands_over(t):
         t.eq(metric(server, "zk_pando_backups"), 0, "after a restart it gets the newest backup, and no extra one")
 
 
-def fails(t):
+def test_fails(t):
+    """A failure shows until it succeeds."""
     with start(t, r"test -e repaired || { seq 100000; printf 'no\033route\n' >&2; exit 3; }", "1s") as server:
         logged(server, r'100000\x0ano\x1broute"')
         logged(server, "exited with status 3")
@@ -65,14 +66,16 @@ def fails(t):
         wait_until(lambda: metric(server, FAILED) == 0, "a success")
 
 
-def signals(t):
+def test_signals(t):
+    """It has ordinary signals."""
     for name, number in ("PIPE", 13), ("TERM", 15):
         with start(t, f"kill -{name} $$") as server:
             logged(server, f"killed by signal {number}")
             t.eq(metric(server, FAILED), 1, "the metric")
 
 
-def hangs(t):
+def test_hangs(t):
+    """One that hangs is killed, and backups go on."""
     with start(t, HANG, "1s") as server:
         logged(server, "did not finish within")
         wait_until(lambda: has_ended(written(server, "pids").split()[0]), "the end of its child")
@@ -80,22 +83,9 @@ def hangs(t):
         t.eq((metric(server, FAILED), server.terminate()), (1, 0), "the metric, and the exit status")
 
 
-def misconfigured(t):
+def test_misconfigured(t):
+    """A command that would never run is refused."""
     for key, says in ("backupCommand", "needs backupDir"), ("backupComand", "backupCommand"):
         done = subprocess.run([t.server_class.path, "--check", "--set", key + "=true"], capture_output=True, text=True,
                               check=False)
         expect(t, (done.returncode, done.stdout + done.stderr), 1, says)
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    t.run("it gets the file, again after a stop has interrupted it", hands_over)
-    t.run("a failure shows until it succeeds", fails)
-    t.run("it has ordinary signals", signals)
-    t.run("one that hangs is killed, and backups go on", hangs)
-    t.run("a command that would never run is refused", misconfigured)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """pandod on unkind disks: power loss that garbles a block, copy-on-write filesystems that are full,
 filesystems without a size, and directories that are not durable yet.
 
---mounts runs the tests that mount a filesystem, and is skipped where that is not permitted.
+The variant mounts runs the tests that mount a filesystem, and is skipped where that is not permitted.
 """
 
 import contextlib
@@ -11,18 +10,22 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from datadir import BUSY, LAZY, MIB, SYSTEMERROR, check, run, serve_options  # noqa: E402
-from disks import Faults, small_disk, spawn  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
-from zkwire import NODEEXISTS, OK, PATIENCE, Closed  # noqa: E402
+import pandotest
+from datadir import BUSY, LAZY, MIB, SYSTEMERROR, check, run, serve_options
+from disks import Faults, small_disk, spawn
+from pandotest import metric, wait_until
+from variants import Variant
+from zkwire import NODEEXISTS, OK, PATIENCE, Closed
+
+OPTIONS = {"mounts": False}  # the tests that mount filesystems
+VARIANTS = [
+    Variant("plain"),
+    Variant("mounts", mounts=True),
+]
 
 
 def create_nodes(client, count):
@@ -38,7 +41,8 @@ def children(server):
         return sorted(c.must("children", "/app"))
 
 
-def power_loss_garbles_a_block(t):
+@pytest.mark.when(mounts=False)
+def test_power_loss_garbles_a_block(t):
     with t.server(LAZY, start=False) as s:
         faults = Faults(t, s.folder)
         spawn(s, faults.env)
@@ -54,7 +58,8 @@ def power_loss_garbles_a_block(t):
         t.eq(children(s), acknowledged, "acknowledged nodes")
 
 
-def lone_writes_are_recycled(t):
+@pytest.mark.when(mounts=False)
+def test_lone_writes_are_recycled(t):
     """Their padding counts towards the next checkpoint, though their payloads are tiny."""
     with t.server(dict(LAZY, logRetainBytes=0, unsafeNoFsync="yes")) as s, s.client() as c:
         c.must("create", "/app")
@@ -64,7 +69,8 @@ def lone_writes_are_recycled(t):
         t.ok(metric(s, "zk_pando_state_index") > 0, "the state file was checkpointed")
 
 
-def overwriting_needs_space(t):
+@pytest.mark.when(mounts=False)
+def test_overwriting_needs_space(t):
     with t.server(BUSY, start=False) as s:
         faults = Faults(t, s.folder)
         spawn(s, faults.env)
@@ -81,7 +87,8 @@ def overwriting_needs_space(t):
         t.eq(children(s), names[1:], "after a restart")
 
 
-def parents_are_synced(t):
+@pytest.mark.when(mounts=False)
+def test_parents_are_synced(t):
     """A failing sync of a directory shows that it is synced."""
     for key in ("data", "log"):
         for parent in ("", "/" + key, "/%s/a" % key):
@@ -96,7 +103,8 @@ def parents_are_synced(t):
                          "%r, %s: %r %r" % (parent, attempt, status, err))
 
 
-def quarantine_is_synced(t):
+@pytest.mark.when(mounts=False)
+def test_quarantine_is_synced(t):
     for directory in ("", "/aside-1"):
         with t.server(BUSY) as s:
             s.terminate()
@@ -106,7 +114,8 @@ def quarantine_is_synced(t):
             t.ok(status == 1 and "Input/output error" in err, "%r: %r %r" % (directory, status, err))
 
 
-def no_size_is_not_full(t):
+@pytest.mark.when(mounts=True)
+def test_no_size_is_not_full(t):
     with small_disk(0) as disk, t.server(BUSY, folder=disk) as s, s.client() as c:
         t.eq(os.statvfs(disk).f_blocks, 0, "the filesystem reports no size")
         wait_until(lambda: metric(s, "zk_pando_state_bytes") > 0, "free space to be checked")
@@ -150,7 +159,8 @@ def leave_free(disk, size):
         subprocess.run(["sync", "-f", disk], check=True)
 
 
-def full_btrfs(t):
+@pytest.mark.when(mounts=True)
+def test_full_btrfs(t):
     with btrfs() as disk, t.server(BUSY, folder=disk) as s:
         ballast = os.path.join(disk, "ballast")
         with s.client() as c:
@@ -169,7 +179,8 @@ def full_btrfs(t):
         check(t, s.data, 0, "afterwards")
 
 
-def scattered_deletes_on_a_full_btrfs(t):
+@pytest.mark.when(mounts=True)
+def test_scattered_deletes_on_a_full_btrfs(t):
     """With copy-on-write each rewritten page takes new space, and its old extent stays."""
     settings = {"logSegmentBytes": 2 * MIB, "jute.maxbuffer": 400000, "stateIntervalMs": 200, "history.enable": "no",
                 "logRetainBytes": 0}
@@ -189,7 +200,8 @@ def scattered_deletes_on_a_full_btrfs(t):
         t.ok("is waiting for disk space" not in s.stderr(), "the state file has taken them")
 
 
-def a_copy_on_write_state_file_is_converted(t):
+@pytest.mark.when(mounts=True)
+def test_a_copy_on_write_state_file_is_converted(t):
     """An older release leaves such a file, and so does cp."""
     def is_copy_on_write(path):
         return "C" not in subprocess.check_output(["lsattr", path], text=True).split()[0]
@@ -206,24 +218,3 @@ def a_copy_on_write_state_file_is_converted(t):
         t.ok(not is_copy_on_write(state), "the new file")
         s.kill9()
         t.eq(children(s.start()), names, "its nodes, after a crash")
-
-
-def main():
-    def more(parser):
-        parser.add_argument("--module", help="faulty_disk.so")
-        parser.add_argument("--mounts", action="store_true", help="the tests that mount filesystems")
-    options, server_class = pandotest.arguments(__doc__, more)
-    t = pandotest.Runner(options, server_class)
-    if options.mounts:
-        tests = [no_size_is_not_full, full_btrfs, scattered_deletes_on_a_full_btrfs,
-                 a_copy_on_write_state_file_is_converted]
-    else:
-        tests = [power_loss_garbles_a_block, lone_writes_are_recycled,
-                 overwriting_needs_space, parents_are_synced, quarantine_is_synced]
-    for test in tests:
-        t.run(test.__name__.replace("_", " "), test)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """The remedies of incidents.md for a full disk and a full memory budget, on small filesystems.
 
---all runs every combination of the remedies instead, and --old the cases that need release 0.3.0.
+The variant all runs every combination of the remedies instead, and old the cases that need release 0.3.0.
 """
 
 import base64
@@ -12,24 +11,32 @@ import json
 import os
 import random
 import re
-import sqlite3
 import signal
-import sys
+import sqlite3
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import releases  # noqa: E402
-import sweep  # noqa: E402
-from command import expect, pando  # noqa: E402
-from datadir import LONG, MIB, PATIENCE, SYSTEMERROR, check  # noqa: E402
-from disks import room, small_disk, take_room  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import Pandod, metric, wait_until  # noqa: E402
-from zkwire import EPHEMERAL, NODEEXISTS, OK, Closed  # noqa: E402
+import built
+import etcd_cluster
+import releases
+import sweep
+from command import expect, pando
+from datadir import LONG, MIB, PATIENCE, SYSTEMERROR, check
+from disks import room, small_disk, take_room
+from ensemble import Ensemble
+from pandotest import Pandod, metric, wait_until
+from variants import Variant
+from zkwire import EPHEMERAL, NODEEXISTS, OK, Closed
+
+OPTIONS = {
+    "all": False,  # every combination
+    "old": False,  # beside release 0.3.0
+}
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan, parts=7),
+    Variant("all", pytest.mark.long, pytest.mark.gate(stage="long"), parts=7, all=True),
+    Variant("old", pytest.mark.long, old=True),
+]
 
 DISK_MIB = 24
 SETTINGS = {"logSegmentBytes": 2 * MIB, "logRetainBytes": 0, "jute.maxbuffer": 400000, "stateIntervalMs": 200,
@@ -461,7 +468,7 @@ def wedged_by_the_old_release(t, count):
 
 def remedies(options):
     for case in itertools.starmap(Case, itertools.product(*CHOICES)) if options.all else SOME:
-        if not (options.no_etcd and case.removal in KEY_REMOVALS):
+        if built.features()["etcd"] or case.removal not in KEY_REMOVALS:
             yield "full %s, %d members, %s names, %s nodes, %s, %s" % case, remedy, case
 
 
@@ -473,7 +480,7 @@ def ordinary_cases(options):
                  an_idle_server_with_free_space_shrinks_too, a_snapshot_follows_a_link,
                  a_member_with_a_smaller_disk_is_replaced):
         yield test.__name__.replace("_", " "), test
-    if not options.no_etcd:
+    if built.features()["etcd"]:
         for cause in WRITES, PROGRAM, LAST_BYTE:
             yield "the retained log gives way first, to " + cause, the_retained_log_gives_way_first, cause
     for old in (False, True):
@@ -486,17 +493,10 @@ def old_cases():
         yield "old release: wedged, %d members" % count, wedged_by_the_old_release, count
 
 
-def main():
-    def more(parser):
-        parser.add_argument("--all", action="store_true", help="every combination")
-        parser.add_argument("--old", action="store_true", help="beside release " + OLD)
-        parser.add_argument("--no-etcd", action="store_true", help="for a build without etcd's API")
-    options, server_class = pandotest.arguments(__doc__, more)
-    t = pandotest.Runner(options, server_class)
-    for case in sweep.part(old_cases() if options.old else (remedies if options.all else ordinary_cases)(options)):
-        t.run(*case)
-    t.finish()
+def cases(options):
+    return sweep.cases(options, old_cases() if options.old else (remedies if options.all else ordinary_cases)(options))
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize_by("case, arguments", cases)
+def test_full_disk(t, case, arguments):
+    case(t, *arguments)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """kill -9 under load, again and again, on one folder: what was acknowledged is there, once, and
 nothing else is.
 
@@ -15,19 +14,41 @@ may come back.
 """
 
 import copy
-import os
 import random
-import sys
 import threading
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from zkwire import (BADVERSION, DELETED, EPHEMERAL, NODEEXISTS, NONODE, NOTEMPTY, OK,  # noqa: E402
-                    RUNTIMEINCONSISTENCY, SEQUENTIAL, Client, Closed)
+import pandotest
+from variants import Variant
+from zkwire import (
+    BADVERSION,
+    DELETED,
+    EPHEMERAL,
+    NODEEXISTS,
+    NONODE,
+    NOTEMPTY,
+    OK,
+    RUNTIMEINCONSISTENCY,
+    SEQUENTIAL,
+    Client,
+    Closed,
+)
+
+OPTIONS = {
+    "rounds": 10,  # how often to kill
+    "seed": None,  # what the load and the moments are drawn from
+    "settings": {},  # of the server
+}
+# A state file that is written all the time, and a log that is recycled while the server is killed.
+BUSY_STATE = {"stateIntervalMs": "20", "logSegmentBytes": "1200000", "jute.maxbuffer": "100000", "logRetainBytes": "0"}
+VARIANTS = [
+    Variant("plain"),
+    Variant("state", pytest.mark.gate(stage="address"), settings=BUSY_STATE),
+    Variant("long", pytest.mark.long, rounds=200),
+    Variant("state-long", pytest.mark.long, rounds=200, settings=BUSY_STATE),
+]
 
 WRITERS = 4
 IN_FLIGHT = 24
@@ -512,34 +533,27 @@ class Kill9:
               % (sum(w.acked for w in self.writers), len(self.ended)))
 
 
-def more(parser):
-    parser.add_argument("--rounds", type=int, default=10,
-                        help="how often to kill (default %(default)s)")
-    parser.add_argument("--seed", default=None, help="what the load and the moments are drawn from")
-    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE",
-                        help="a setting of the server; may be repeated")
+@pytest.fixture(scope="module")
+def series(t):
+    seed = t.options.seed or "%08x" % random.SystemRandom().getrandbits(32)
+    series = Kill9(t, str(seed), SETTINGS | t.options.settings)
+    yield series
+    series.server.keep = bool(t.failed_tests)
+    series.server.close()
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__, more)
-    runner = pandotest.Runner(options, server_class)
-    seed = options.seed or "%08x" % random.SystemRandom().getrandbits(32)
-    print("# seed %s; again with --seed %s" % (seed, seed), flush=True)
-    settings = dict(SETTINGS, **dict(pair.split("=", 1) for pair in options.set))
-    test = Kill9(runner, seed, settings)
-    try:
-        for n in range(options.rounds):
-            runner.run("round %d" % (n + 1), lambda t: test.round(t))
-            if runner.failed_tests:
-                test.server.keep = True
-                break
-        else:
-            runner.run("orderly restart", lambda t: test.finish(t))
-            test.server.keep = bool(runner.failed_tests)
-    finally:
-        test.server.close()
-    runner.finish()
+@pytest.fixture
+def kills(t, series):
+    if t.failed_tests:
+        t.skip("an earlier round has failed")
+    print("# seed %s; again with --set seed=\"'%s'\"" % (series.seed, series.seed), flush=True)
+    return series
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize_by("number", lambda options: {str(n): n for n in range(1, options.rounds + 1)})
+def test_round(t, kills, number):
+    kills.round(t)
+
+
+def test_orderly_restart(t, kills):
+    kills.finish(t)

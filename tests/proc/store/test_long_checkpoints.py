@@ -1,21 +1,19 @@
-#!/usr/bin/env python3
 """On a slow volume, neither a backup nor a stop waits for the state file's checkpoint."""
 
 import contextlib
 import pathlib
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import disks  # noqa: E402
-import pandotest  # noqa: E402
-import releases  # noqa: E402
-from command import TOOL, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
+import bulk
+import disks
+import releases
+from command import TOOL, pando
+from ensemble import Ensemble
+from pandotest import metric, wait_until
+
+pytestmark = pytest.mark.no_asan
 
 NODES, VALUE_BYTES, PATIENCE = 30000, 3000, 300
 SCATTERED = range(0, NODES, 2)
@@ -65,7 +63,11 @@ def check_tree(t, server):
         t.eq(client.err("exists", "/last"), 0, "the last write")
 
 
-def backs_up(t, restarts, folder=None):
+@pytest.mark.parametrize("restarts", [
+    pytest.param(False, id="a backup overtakes the checkpoint"),
+    pytest.param(True, id="a backup overtakes one that a stop has left undone"),
+])
+def test_backs_up(t, restarts, folder=None):
     with in_long_checkpoint(t, folder) as (server, faults), t.server(start=False) as restored:
         if restarts:
             server.terminate(PATIENCE)
@@ -82,12 +84,14 @@ def backs_up(t, restarts, folder=None):
         check_tree(t, restored.start())
 
 
-def backs_up_with_little_space(t):
+def test_backs_up_with_little_space(t):
+    """Also with little free space."""
     with disks.small_disk(1200) as folder:
-        backs_up(t, True, folder)
+        test_backs_up(t, True, folder)
 
 
-def stops(t):
+def test_stops(t):
+    """A stop abandons it, and the last release opens the directory."""
     with in_long_checkpoint(t) as (server, faults):
         t.eq(server.terminate(PATIENCE), 0, "the exit status")
         t.ok("stopping without waiting for the state file" in server.stderr(), "the log says what is left")
@@ -97,7 +101,8 @@ def stops(t):
         check_tree(t, server.start())
 
 
-def serves_the_newest_alone(t):
+def test_serves_the_newest_alone(t):
+    """But not if the member may serve reads alone."""
     settings = {"readonlymode.enabled": "true", "stateIntervalMs": "1h", "maxSessionTimeout": 600000}
     with Ensemble(t.server_class, 2, settings, wired=False) as e:
         member = e[1]
@@ -117,17 +122,3 @@ def serves_the_newest_alone(t):
         faults.set("")
         member.start()
         t.eq(pando(member, "--read-only", "--timeout", "5m", "get", "/last"), (0, "newest"), "the last write")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    t.run("a backup overtakes the checkpoint", backs_up, False)
-    t.run("and one that a stop has left undone", backs_up, True)
-    t.run("also with little free space", backs_up_with_little_space)
-    t.run("a stop abandons it, and the last release opens the directory", stops)
-    t.run("but not if the member may serve reads alone", serves_the_newest_alone)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

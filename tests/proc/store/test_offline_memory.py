@@ -1,18 +1,16 @@
-#!/usr/bin/env python3
 """Offline commands need little memory beside the tree, whatever the tree and the log hold."""
 
 import os
-import pathlib
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import bulk  # noqa: E402
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import bulk
+import pandotest
+from command import TOOL
+from ensemble import Ensemble
+
+pytestmark = [pytest.mark.slow, pytest.mark.no_asan]
 
 SESSION_MS = 600000
 SETTINGS = {"maxSessionTimeout": SESSION_MS, "backupFromLoopback": "true", "history.enable": "false",
@@ -39,7 +37,14 @@ def check_commands(t, server, *more):
         t.ok(usage.ru_maxrss >> 10 <= most_mib, f"{words[0]} takes {usage.ru_maxrss >> 10} MiB of {most_mib}")
 
 
-def ephemeral_nodes(t):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(t):
+    if pandotest.sanitized(t.server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+
+
+def test_ephemeral_nodes(t):
+    """Many ephemeral nodes."""
     with Ensemble(t.server_class, 2, {**SETTINGS, "electionTimeoutMs": 3000}) as e:
         leader = e.wait_leader()
         with leader.client(timeout=SESSION_MS) as client:
@@ -56,7 +61,8 @@ def ephemeral_nodes(t):
             t.eq(client.must("children", "/p"), ["lasting"], "what is left after the restore")
 
 
-def unflushed_multis(t):
+def test_unflushed_multis(t):
+    """Large multis that only the log has."""
     with t.server(SETTINGS) as server, server.client(timeout=SESSION_MS) as client:
         client.must("create", "/n")
         back_up(server)
@@ -66,7 +72,8 @@ def unflushed_multis(t):
         t.ok(pandotest.peak_bytes(server.start()) >> 20 <= 2 * BESIDE_TREE_MIB, "a start replays them in batches too")
 
 
-def retained_log(t):
+def test_retained_log(t):
+    """A long log that the state file has too."""
     with Ensemble(t.server_class, 1, {**SETTINGS, "standaloneEnabled": "false"}, start=False) as e:
         server = e[1].start()
         pandotest.wait_until(server.probe, "its election")
@@ -74,18 +81,3 @@ def retained_log(t):
                        stdout=subprocess.DEVNULL, check=True)
         back_up(server)
         check_commands(t, server)
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    if pandotest.sanitized(server_class.path):
-        pandotest.skip("a sanitizer's memory would count")
-    runner = pandotest.Runner(options, server_class)
-    runner.run("many ephemeral nodes", ephemeral_nodes)
-    runner.run("large multis that only the log has", unflushed_multis)
-    runner.run("a long log that the state file has too", retained_log)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """An old log entry is applied by the rules of its own feature version.
 
 Each archive in ../released/levels holds a server that was killed at that version, and the tree that it served. Its
@@ -8,22 +7,19 @@ the last release that can run at that version as PANDO_PANDOD.
 
 import contextlib
 import json
-import os
 import pathlib
-import sys
 import tarfile
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import releases  # noqa: E402
-import web  # noqa: E402
-from command import pando  # noqa: E402
-from datadir import USER, snapshot  # noqa: E402
-from logins import SUPER_DIGEST, digest_id  # noqa: E402
-from zkwire import ALL, CONTAINER, OK, READ, acl_world  # noqa: E402
+import pandotest
+import releases
+import web
+from command import pando
+from datadir import USER, snapshot
+from logins import SUPER_DIGEST, digest_id
+from zkwire import ALL, CONTAINER, OK, READ, acl_world
 
 FOLDER = pathlib.Path(releases.FOLDER, "levels")
 SETTINGS = {SUPER_DIGEST: digest_id(USER), "stateIntervalMs": 3600000, "maxSessionTimeout": 600000}
@@ -87,7 +83,9 @@ def anonymous(info):
     return info
 
 
-def opens(t, level):
+@pytest.mark.when(is_recording=False)
+@pytest.mark.parametrize("level", range(1, 13))
+def test_opens(t, level):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         with tarfile.open(FOLDER / f"{level}.tar.xz") as archive:
             archive.extractall(folder)
@@ -98,16 +96,6 @@ def opens(t, level):
             t.eq(pando(server, "create", "-p", "/new/node"), (0, "/new/node\n"), "a write by today's rules")
 
 
-def main():
-    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("--record", type=int))
-    runner = pandotest.Runner(options, server_class)
-    if options.record:
-        record(runner, options.record)
-        return
-    for level in range(1, 13):
-        runner.run("feature version %d" % level, opens, level)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(is_recording=True)
+def test_record(t):
+    t.checked(record, t, int(t.options.record))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Cuts the power at each step of the commands that write files. What a command reported as done stays done, nothing
 half-made is served, and running it again finishes the job."""
 
@@ -7,19 +6,24 @@ import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import datadir  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import power_cut  # noqa: E402
-import sweep  # noqa: E402
-from command import TOOL, pando  # noqa: E402
+import datadir
+import ensemble
+import pandotest
+import pki
+import power_cut
+import sweep
+from command import TOOL, pando
+from variants import Variant
+
+OPTIONS = {"all": False}  # all commands, also on ext4, and also with the journal flushed
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan),
+    Variant("all", pytest.mark.long, pytest.mark.gate(stage="long"), parts=7, all=True),
+]
 
 SMALL = {"logSegmentBytes": 2 << 20, "diskReserveBytes": 0}
 SET_SMALL = [f"--set={key}={value}" for key, value in SMALL.items()]
@@ -216,21 +220,28 @@ def unsynced_data_are_lost(t, disk, _):
         t.among([path.read_bytes() for path in disk.path.iterdir()], left, cut)
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--all", action="store_true", help="all commands, also on ext4, and also with the journal flushed")))
+def cases(options):
     cases = [unsynced_data_are_lost, restore, other_commands_after_a_restore, set_aside, export_zookeeper, backup,
              key_ring, setup_directory]
-    cases += [certificates, new_backup_key, restore_a_directory, import_zookeeper, new_ensemble] * t.options.all
+    cases += [certificates, new_backup_key, restore_a_directory, import_zookeeper, new_ensemble] * options.all
+    return {f"{kind}-{case.__name__}": (kind, case)
+            for kind in (power_cut.FILESYSTEMS if options.all else ["xfs"]) for case in sweep.part(options, cases)}
+
+
+@pytest.fixture(scope="module")
+def server(t):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as work, contextlib.chdir(work), \
             t.server(SMALL | {"backupFromLoopback": "true"}) as server:
         make_sources(server)
-        for kind in power_cut.FILESYSTEMS if t.options.all else ["xfs"]:
-            with power_cut.Disk(kind) as disk:
-                for case in sweep.part(cases):
-                    t.run(f"{kind}: {case.__name__.replace('_', ' ')}", case, disk, server)
-    t.finish()
+        yield server
 
 
-if __name__ == "__main__":
-    main()
+@pytest.fixture(scope="module")
+def disks(t):
+    with pandotest.Shared(t, power_cut.Disk) as shared:
+        yield shared
+
+
+@pytest.mark.parametrize_by("kind, case", cases)
+def test_power_cut(t, server, disks, kind, case):
+    case(t, disks.get(kind), server)

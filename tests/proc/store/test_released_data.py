@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What released versions wrote must keep opening, whole.
 
 Each archive in ../released holds the data directories of servers that were killed, and expected.json, the tree and the
@@ -20,28 +19,36 @@ import os
 import pathlib
 import random
 import subprocess
-import sys
 import tarfile
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
-sys.path.append(os.path.join(sys.path[0], "../../proc/zookeeper"))
+import pytest
 
-import consul_cluster  # noqa: E402
-import ensemble  # noqa: E402
-import etcd_cluster  # noqa: E402
-import pandotest  # noqa: E402
-import releases  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
-from behaviour.quotas import set_quota  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
-from consul_cluster import b64  # noqa: E402
-from datadir import USER, check, pour, private_acl, run, same_tree, snapshot  # noqa: E402
-from logins import SUPER_DIGEST, digest_id  # noqa: E402
-from zkwire import EPHEMERAL, NOAUTH, NONODE, QUOTAEXCEEDED, SEQUENTIAL  # noqa: E402
+import consul_cluster
+import ensemble
+import etcd_cluster
+import pandotest
+import releases
+import web
+import zkwire
+from behaviour.quotas import set_quota
+from command import Tool, expect, pando
+from consul_cluster import b64
+from datadir import USER, check, pour, private_acl, run, same_tree, snapshot
+from logins import SUPER_DIGEST, digest_id
+from variants import Variant
+from zkwire import EPHEMERAL, NOAUTH, NONODE, QUOTAEXCEEDED, SEQUENTIAL
+
+OPTIONS = {
+    "ensemble": False,  # test the ensembles' archives
+    "all": False,  # also the ensembles and backups of older releases
+}
+VARIANTS = [
+    Variant("plain"),
+    Variant("ensemble", ensemble=True),
+    Variant("all backups", pytest.mark.slow, pytest.mark.no_asan, all=True),
+    Variant("all ensembles", pytest.mark.slow, pytest.mark.no_asan, all=True, ensemble=True),
+]
 
 ARCHIVES = releases.FOLDER
 SESSION_MS = 600000
@@ -469,13 +476,34 @@ def verify(t, servers, wait_ready, expected):
 SERVING = dict(SETTINGS, **{"znode.container.checkIntervalMs": 50})
 
 
-def standalone(t, path):
+def whole_versions(options):
+    """Those whose ensembles and backups are tested too."""
+    return releases.COMMITS if options.all else [releases.LAST]
+
+
+def archives(options, versions, without=None):
+    kind = "ensemble" if options.ensemble else "standalone"
+    return {version: os.path.join(ARCHIVES, f"{version}-{kind}.tar.xz") for version in versions if version != without}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites(options):
+    # The data name the members' addresses, which only a private network can provide.
+    if options.ensemble:
+        ensemble.must_enter()
+
+
+@pytest.mark.when(is_recording=False, ensemble=False, all=False)
+@pytest.mark.parametrize_by("path", lambda options: archives(options, releases.COMMITS))
+def test_standalone(t, path):
     with unpacked(path) as (folder, expected):
         with t.server(with_key(SERVING, folder), folder=os.path.join(folder, "1"), start=False) as server:
             verify(t, [server], lambda: None, expected)
 
 
-def three_members(t, path):
+@pytest.mark.when(is_recording=False, ensemble=True)
+@pytest.mark.parametrize_by("path", lambda options: archives(options, whole_versions(options)))
+def test_three_members(t, path):
     with unpacked(path) as (folder, expected):
         folders = {number: os.path.join(folder, str(number)) for number in (1, 2, 3)}
         with ensemble.Ensemble(t.server_class, settings=with_key(SERVING, folder), start=False,
@@ -483,7 +511,9 @@ def three_members(t, path):
             verify(t, list(e), e.wait_whole, expected)
 
 
-def restore(t, path):
+@pytest.mark.when(is_recording=False)
+@pytest.mark.parametrize_by("path", lambda options: archives(options, whole_versions(options), without="0.1.0"))
+def test_restore(t, path):
     with unpacked(path) as (folder, expected):
         settings = with_key(SETTINGS, folder)
         # Sessions end, and their nodes go with them. That changes the Stat and the names of the parents.
@@ -516,37 +546,13 @@ def restore(t, path):
                 check_answers(t, server, expected, backup, "config ")
 
 
-def main():
-    def more(parser):
-        parser.add_argument("--ensemble", action="store_true", help="test the ensembles' archives")
-        parser.add_argument("--all", action="store_true", help="also the ensembles and backups of older releases")
-        parser.add_argument("--record", metavar="NAME", help="write new archives")
-    options, server_class = pandotest.arguments(__doc__, more)
-    if options.ensemble or options.record:
-        # The data name the members' addresses, which only a private network can provide.
-        ensemble.enter()
-        if ensemble.uncuttable:
-            pandotest.lacks_privilege(ensemble.uncuttable)
-    if options.record:
-        with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-            with server_class(with_key(RECORDING, folder), start=False) as server:
-                record(options.record + "-standalone", [server], lambda: None, folder)
-        with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-            with ensemble.Ensemble(server_class, settings=with_key(RECORDING, folder), start=False) as e:
-                record(options.record + "-ensemble", list(e), e.wait_whole, folder)
-        return
-    t = pandotest.Runner(options, server_class)
-    kind, test = ("ensemble", three_members) if options.ensemble else ("standalone", standalone)
-    for version in releases.COMMITS:
-        name = "%s-%s.tar.xz" % (version, kind)
-        path = os.path.join(ARCHIVES, name)
-        is_whole = options.all or version == releases.LAST
-        if is_whole or not options.ensemble:
-            t.run(name, test, path)
-        if is_whole and version != "0.1.0":
-            t.run("the backups in " + name, restore, path)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(is_recording=True, all=False)
+def test_record(t):
+    name = t.options.record
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        if t.options.ensemble:
+            with ensemble.Ensemble(t.server_class, settings=with_key(RECORDING, folder), start=False) as e:
+                t.checked(record, name + "-ensemble", list(e), e.wait_whole, folder)
+        else:
+            with t.server(with_key(RECORDING, folder), start=False) as server:
+                t.checked(record, name + "-standalone", [server], lambda: None, folder)

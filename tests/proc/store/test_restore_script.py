@@ -1,25 +1,28 @@
-#!/usr/bin/env python3
 """The script `restore` of a setup directory, with real servers. tests/hosts runs it with real ssh and systemd."""
 
+import contextlib
 import json
 import os
-import pathlib
 import pty
 import re
 import shutil
 import signal
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import releases  # noqa: E402
-import sweep  # noqa: E402
-from command import expect  # noqa: E402
-from light_hosts import QUICK, LightHosts  # noqa: E402
+import pandotest
+import releases
+import sweep
+from command import expect
+from light_hosts import QUICK, LightHosts
+from variants import Variant
+
+OPTIONS = {"all": False}  # every point of interruption, and other layouts
+VARIANTS = [
+    Variant("plain", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("all", pytest.mark.long, pytest.mark.gate(stage="long"), parts=5, all=True),
+]
 
 TAKE = "pando backup --key-file prod/backup.key "
 RESTORE = "prod/restore monday "
@@ -327,42 +330,41 @@ def other_scripts_in_between(t, s):
     t.eq(value(s), "monday", "--again, if only the last record was missing")
 
 
-def run(t, name, cases, voters, observers=0, settings=""):
-    titles = [f"{name}: {case.__name__.replace('_', ' ')}" for case, *_ in cases]
-    if not any((t.options.only or "") in title for title in titles):
-        return
-    with LightHosts(t.server_class, voters + observers) as s:
-        s.install(voters, QUICK + settings)
-        s.run("prod/bootstrap")
-        s.run("pando create /value monday; " + TAKE + "monday")
-        for title, (case, *arguments) in zip(titles, cases):
-            t.run(title, case, s, *arguments)
+ORDINARY = [("three hosts", [[a_new_key], [refusals], [no_route_to_the_client_port], [subtree], [interruptions, [18]],
+                             [changed_logins]], 3)]
+ALL_LAYOUTS = [
+    # Empty members of this one would bootstrap a tree if they were started too early.
+    ("by hand", [[restore_and_go_back], [a_backup_on_a_member], [interruptions, range(1, 100)],
+                 [a_lost_host], [the_majority_is_lost], [a_restore_without_a_majority], [at_a_terminal]],
+     3, 0, "dataLogDir=logs\ndb.autocreate=true\n"),
+    ("mistakes", [[unknown_members], [an_outdated_directory], [changes_that_a_lost_host_has_missed],
+                  [other_scripts_in_between]], 3),
+    ("obstacles", [[members_that_do_not_answer], [behind_a_bastion], [begun_by_the_last_release]], 3),
+    ("a standby", [[restore_and_go_back], [a_lost_site]], 3, 1),
+    ("one host", [[restore_and_go_back]], 1),
+]
 
 
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--all", action="store_true", help="every point of interruption, and other layouts")))
-    ensemble.enter()
-    if ensemble.uncuttable:
-        pandotest.lacks_privilege(ensemble.uncuttable)
-    if not t.options.all:
-        run(t, "three hosts", [[a_new_key], [refusals], [no_route_to_the_client_port], [subtree],
-                               [interruptions, [18]], [changed_logins]], 3)
-    else:
-        for layout in sweep.part([
-            # Empty members of this one would bootstrap a tree if they were started too early.
-            ("by hand", [[restore_and_go_back], [a_backup_on_a_member], [interruptions, range(1, 100)],
-                         [a_lost_host], [the_majority_is_lost], [a_restore_without_a_majority], [at_a_terminal]],
-             3, 0, "dataLogDir=logs\ndb.autocreate=true\n"),
-            ("mistakes", [[unknown_members], [an_outdated_directory], [changes_that_a_lost_host_has_missed],
-                          [other_scripts_in_between]], 3),
-            ("obstacles", [[members_that_do_not_answer], [behind_a_bastion], [begun_by_the_last_release]], 3),
-            ("a standby", [[restore_and_go_back], [a_lost_site]], 3, 1),
-            ("one host", [[restore_and_go_back]], 1),
-        ]):
-            run(t, *layout)
-    t.finish()
+def cases(options):
+    """A part has one layout, whose cases follow each other on the same hosts."""
+    (name, steps, *layout), = sweep.part(options, ALL_LAYOUTS if options.all else ORDINARY)
+    return {f"{name}-{case.__name__}": (layout, case, arguments) for case, *arguments in steps}
 
 
-if __name__ == "__main__":
-    main()
+@pytest.fixture(scope="module")
+def hosts(t, own_network):
+    @contextlib.contextmanager
+    def make(voters, observers=0, settings=""):
+        with LightHosts(t.server_class, voters + observers) as s:
+            s.install(voters, QUICK + settings)
+            s.run("prod/bootstrap")
+            s.run("pando create /value monday; " + TAKE + "monday")
+            yield s
+
+    with pandotest.Shared(t, make) as shared:
+        yield shared
+
+
+@pytest.mark.parametrize_by("layout, case, arguments", cases)
+def test_restore(t, hosts, layout, case, arguments):
+    case(t, hosts.get(*layout), *arguments)

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """pandod's data folder: the state file and the log behind it, their size, damage to them, what looks
 at them, a full disk and a failing one.
 
---group full and --group errors are programs of their own, since they need what not every machine
+The groups full and errors are variants of their own, since they need what not every machine
 gives: a filesystem that may be mounted, and a module that is loaded before the C library's.
 """
 
@@ -15,23 +14,53 @@ import shutil
 import sqlite3
 import struct
 import subprocess
-import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import TOOL  # noqa: E402
-from datadir import (BUSY, LAZY, LONG, MIB, PATIENCE, SEGMENT, SYSTEMERROR, USER, check, database,  # noqa: E402
-                     every_file, log_files, patch, pour, private_acl, recycled, run, same_tree,
-                     serve_options, snapshot)
-from disks import room, small_disk, spawn, take_room  # noqa: E402
-from pandotest import metric, wait_until  # noqa: E402
-from zkwire import ALL, EPHEMERAL, NONODE, OK, READ, SEQUENTIAL, Closed  # noqa: E402
+import built
+import pandotest
+import zkwire
+from command import TOOL
+from datadir import (
+    BUSY,
+    LAZY,
+    LONG,
+    MIB,
+    PATIENCE,
+    SEGMENT,
+    SYSTEMERROR,
+    USER,
+    check,
+    database,
+    every_file,
+    log_files,
+    patch,
+    pour,
+    private_acl,
+    recycled,
+    run,
+    same_tree,
+    serve_options,
+    snapshot,
+)
+from disks import room, small_disk, spawn, take_room
+from pandotest import metric, wait_until
+from variants import Variant
+from zkwire import ALL, EPHEMERAL, NONODE, OK, READ, SEQUENTIAL, Closed
+
+OPTIONS = {
+    "group": "main",
+    "seconds": None,  # long: how long to write; by default, twice what the log keeps
+}
+VARIANTS = [
+    Variant("errors", group="errors"),
+    Variant("plain", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("full", pytest.mark.slow, pytest.mark.no_asan, group="full"),
+    Variant("sustained", pytest.mark.long, pytest.mark.alone, group="long"),
+    Variant("long", pytest.mark.long, group="long", seconds=3600.0),
+]
 
 # How much log the state file may not have yet, as pando-disk(7) has it, and what may be on its way by then.
 LOG_BEHIND = 1024 * MIB + 64 * MIB
@@ -172,7 +201,14 @@ def started_like(t, data, want, what, settings=None):
 
 # -- restarts --------------------------------------------------------------------------------------
 
-def restart(t, orderly, many):
+@pytest.mark.parametrize("orderly, many", [
+    pytest.param(True, False, id="restart: orderly, the state file at the end only"),
+    pytest.param(False, False, id="restart: kill -9, from the log"),
+    pytest.param(True, True, id="restart: orderly, segments recycled"),
+    pytest.param(False, True, id="restart: kill -9, segments recycled"),
+])
+@pytest.mark.when(group="main")
+def test_restart(t, orderly, many):
     settings = dict(BUSY) if many else dict(LAZY)
     with t.server(settings) as s:
         keeper = s.client(timeout=LONG)
@@ -215,8 +251,11 @@ def restart(t, orderly, many):
         t.eq(snapshot(s)["/eph"][2], [], "for good")
 
 
-def read_back_in_pieces(t):
-    """More changes than may wait for the state file: a start writes them there one part after the other, and takes
+@pytest.mark.when(group="main")
+def test_read_back_in_pieces(t):
+    """Restart: kill -9, read back in pieces.
+
+    More changes than may wait for the state file: a start writes them there one part after the other, and takes
     writes again; also when it is killed in the midst of that."""
     with t.server(LAZY) as s:
         with s.client(timeout=LONG) as c:
@@ -240,8 +279,11 @@ def read_back_in_pieces(t):
         same_tree(t, snapshot(s), before, "at the end")
 
 
-def settings_change(t):
-    """Another size of segments, no log retained, a log elsewhere."""
+@pytest.mark.when(group="main")
+def test_settings_change(t):
+    """Restart: other sizes, another folder for the log.
+
+    Another size of segments, no log retained, a log elsewhere."""
     with t.server(BUSY) as s:
         with s.client(timeout=LONG) as c:
             plant(c)
@@ -279,7 +321,16 @@ def log_bound(settings):
     return max(int(settings.get("logRetainBytes", 1 << 30)), LOG_BEHIND) + 8 * segment
 
 
-def bounded(t, settings, megabytes, size, count):
+MANY = {"logSegmentBytes": SEGMENT, "logRetainBytes": 4 * MIB, "jute.maxbuffer": 200000, "maxSessionTimeout": 600000}
+
+
+@pytest.mark.parametrize("settings, megabytes, size, count", [
+    pytest.param(dict(MANY, stateIntervalMs=20), 600, 60000, 30, id="size: large values, transactions all the time"),
+    pytest.param(MANY, 600, 60000, 30, id="size: large values, transactions now and then"),
+    pytest.param(MANY, 600, 5000, 1, id="size: one node, again and again"),
+])
+@pytest.mark.when(group="main")
+def test_bounded(t, settings, megabytes, size, count):
     """du of the folder while that much is written to it."""
     with t.server(settings) as s, s.client(timeout=LONG) as c:
         paths = ["/n%d" % n for n in range(count)]
@@ -376,8 +427,11 @@ def with_folder(t, settings, function, recycle=0, end="stop"):
         function(s.data, before)
 
 
-def torn_tail(t):
-    """The end of the log that nothing confirms may be missing or garbage."""
+@pytest.mark.when(group="main")
+def test_torn_tail(t):
+    """Torn: what nothing confirms.
+
+    The end of the log that nothing confirms may be missing or garbage."""
     def look(data, before):
         path = log_files(data)[-1]
         all_of = batches(path)
@@ -411,7 +465,8 @@ def torn_tail(t):
     with_folder(t, LAZY, look, end="kill")
 
 
-def rot_in_log(t):
+@pytest.mark.when(group="main")
+def test_rot_in_log(t):
     def look(data, before):
         files = log_files(data)
         t.ok(len(files) >= 2, "several files: %r" % files)
@@ -447,7 +502,9 @@ def rot_in_log(t):
     with_folder(t, BUSY, look, recycle=3)
 
 
-def rot_in_state(t):
+@pytest.mark.when(group="main")
+def test_rot_in_state(t):
+    """Rot: in the state file."""
     def row_refused(data, sql, texts, what):
         with copied(data) as copy:
             with database(os.path.join(copy, "state.db")) as db:
@@ -509,8 +566,11 @@ def rot_in_state(t):
     with_folder(t, BUSY, look, recycle=3)
 
 
-def rot_on_the_way(t):
-    """A page that leads to others, which a start does not need: the first write does, and ends the server."""
+@pytest.mark.when(group="main")
+def test_rot_on_the_way(t):
+    """Rot: in the state file, where only writes go.
+
+    A page that leads to others, which a start does not need: the first write does, and ends the server."""
     def look(data, before):
         path = os.path.join(data, "state.db")
         pandotest.rot_on_the_way(path)
@@ -546,7 +606,9 @@ def rot_on_the_way(t):
     with_folder(t, BUSY, look, recycle=3)
 
 
-def missing_files(t):
+@pytest.mark.when(group="main")
+def test_missing_files(t):
+    """Files that are missing."""
     def recycled_look(data, before):
         files = log_files(data)
         t.ok(len(files) >= 3, "several files: %r" % files)
@@ -597,7 +659,9 @@ def missing_files(t):
     with_folder(t, dict(BUSY, logRetainBytes=1 << 30), whole_look)
 
 
-def mixed_folders(t):
+@pytest.mark.when(group="main")
+def test_mixed_folders(t):
+    """Files of another folder or server."""
     def look(data, before):
         def other_look(other, _):
             with copied(data) as copy:
@@ -616,8 +680,11 @@ def mixed_folders(t):
     with_folder(t, dict(BUSY, serverId=3), look, recycle=2)
 
 
-def ages(t):
-    """Files of one folder, but not of one age."""
+@pytest.mark.when(group="main")
+def test_ages(t):
+    """Files of another age.
+
+    Files of one folder, but not of one age."""
     with t.server(BUSY) as s, tempfile.TemporaryDirectory(prefix="pando-test-") as away:
         with s.client(timeout=LONG) as c:
             plant(c)
@@ -637,7 +704,9 @@ def ages(t):
         check(t, old, 0, "an old copy, whole", ["all is well"])
 
 
-def newer_formats(t):
+@pytest.mark.when(group="main")
+def test_newer_formats(t):
+    """Files of a newer program."""
     def look(data, before):
         name = os.path.basename(log_files(data)[-1])
         with copied(data) as copy:
@@ -685,7 +754,9 @@ def seal_meta(db, **changes):
 
 # -- looking at a folder ---------------------------------------------------------------------------
 
-def check_healthy(t):
+@pytest.mark.when(group="main")
+def test_check_healthy(t):
+    """--check-data: healthy, copied, none."""
     def look(data, before):
         out = check(t, data, 0, "a stopped server's folder",
                     ["state file: index 0x", "nodes", "digest", "log: log-", "all is well"])
@@ -706,8 +777,11 @@ def check_healthy(t):
         check(t, folder, 2, "an empty log")
 
 
-def check_running(t):
-    """Of a folder in use nothing can be said: neither that it is well nor that it is damaged."""
+@pytest.mark.when(group="main")
+def test_check_running(t):
+    """--check-data, --dump-data: of a running server.
+
+    Of a folder in use nothing can be said: neither that it is well nor that it is damaged."""
     for settings in (BUSY, LAZY):
         with t.server(settings) as s:
             with s.client(timeout=LONG) as c:
@@ -724,7 +798,12 @@ def check_running(t):
             t.eq(s.terminate(PATIENCE), 0, "status")
 
 
-def dump(t, recycles):
+@pytest.mark.parametrize("recycles", [
+    pytest.param(False, id="--dump-data: all of it, in JSON"),
+    pytest.param(True, id="--dump-data: behind segments that are gone"),
+])
+@pytest.mark.when(group="main")
+def test_dump(t, recycles):
     def look(data, before):
         files = every_file(data)
         status, out, err = run("--dump-data", data)
@@ -766,7 +845,9 @@ def dump(t, recycles):
         with_folder(t, dict(BUSY, logRetainBytes=1 << 30), look)
 
 
-def dump_damaged(t):
+@pytest.mark.when(group="main")
+def test_dump_damaged(t):
+    """--dump-data: of a damaged folder."""
     def damaged(data, before):
         path = log_files(data)[0]
         some = [b for b in batches(path) if b.count][3]
@@ -791,7 +872,9 @@ def page_examples():
         yield statement, answer.splitlines()
 
 
-def sql_of_the_page(t):
+@pytest.mark.when(group="main")
+def test_sql_of_the_page(t):
+    """formats.md: its SQL."""
     with t.server(BUSY) as s:
         with s.client(timeout=LONG) as c:
             c.must("create", "/app", b"hello")
@@ -836,7 +919,12 @@ def goes_on(t, s, c, what):
         t.eq(other.call("close").err, OK, "%s: and is closed" % what)
 
 
-def full_by_ballast(t, leave):
+@pytest.mark.parametrize("leave", [
+    pytest.param(MIB, id="full: a ballast, up to the reserve"),
+    pytest.param(0, id="full: a ballast takes all there is"),
+])
+@pytest.mark.when(group="full")
+def test_full_by_ballast(t, leave):
     settings = dict(BUSY)
     with small_disk(40) as disk, t.server(settings, folder=disk) as s:
         old = s.client(timeout=LONG)
@@ -903,7 +991,12 @@ def full_by_ballast(t, leave):
         same_tree(t, snapshot(s), before, "at the end")
 
 
-def full_by_writes(t, size, at_once):
+@pytest.mark.parametrize("size, at_once", [
+    pytest.param(4000, 1, id="full: the tree fills the disk, deletes make room"),
+    pytest.param(8000, 32, id="full: the tree fills the disk at full speed"),
+])
+@pytest.mark.when(group="full")
+def test_full_by_writes(t, size, at_once):
     """The tree itself fills the disk. Deletes make room."""
     settings = dict(BUSY, logRetainBytes=0, diskReserveBytes=12 * MIB)
     with small_disk(64) as disk, t.server(settings, folder=disk) as s:
@@ -954,8 +1047,11 @@ def full_by_writes(t, size, at_once):
         same_tree(t, snapshot(s), before, "at the end")
 
 
-def full_by_sets(t):
-    """Clients that do not stop writing on a disk that another program fills and clears."""
+@pytest.mark.when(group="full")
+def test_full_by_sets(t):
+    """Full: full and not full, while clients write.
+
+    Clients that do not stop writing on a disk that another program fills and clears."""
     with small_disk(40) as disk, t.server(dict(BUSY, logRetainBytes=0), folder=disk) as s:
         c = s.client(timeout=LONG)
         paths = ["/n%d" % n for n in range(20)]
@@ -987,7 +1083,8 @@ def full_by_sets(t):
             wait_until(lambda: codes.clear() or sets(OK), "sets to be taken again")
 
 
-def full_before_start(t):
+@pytest.mark.when(group="full")
+def test_full_before_start(t):
     """A new server, and one with a tree, on a disk that is full already."""
     with small_disk(16) as disk:
         ballast = take_room(disk, 0)
@@ -1014,8 +1111,10 @@ FAULTS = [
 ]
 
 
-def disk_error(t, what, fault, text):
-    module = t.options.module
+@pytest.mark.when(group="errors")
+@pytest.mark.parametrize("what, fault, text", FAULTS, ids=[fault[0] for fault in FAULTS])
+def test_disk_error(t, what, fault, text):
+    module = built.FAULTY_DISK
     with tempfile.TemporaryDirectory(prefix="pando-test-") as away:
         control = os.path.join(away, "control")
         env = dict(os.environ, LD_PRELOAD=module, PANDO_FAULTS=control)
@@ -1059,14 +1158,15 @@ def disk_error(t, what, fault, text):
             t.ok("/after" in snapshot(s), "and it is there")
 
 
-def read_error(t):
+@pytest.mark.when(group="errors")
+def test_read_error(t):
     """What cannot be read is not damage, and not empty either."""
     with t.server(BUSY) as s, tempfile.TemporaryDirectory(prefix="pando-test-") as away:
         with s.client(timeout=LONG) as c:
             plant(c)
         t.eq(s.terminate(PATIENCE), 0, "status")
         control = os.path.join(away, "control")
-        env = dict(os.environ, LD_PRELOAD=t.options.module, PANDO_FAULTS=control)
+        env = dict(os.environ, LD_PRELOAD=built.FAULTY_DISK, PANDO_FAULTS=control)
         env["ASAN_OPTIONS"] = env.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
         for name in ("/log/log-", "state.db$", "state.db-wal"):
             with open(control, "w", encoding="utf-8") as f:
@@ -1080,8 +1180,11 @@ def read_error(t):
 
 # -- owners and permissions ------------------------------------------------------------------------
 
-def owners(t):
-    """As another user, which only root can try."""
+@pytest.mark.when(group="main")
+def test_owners(t):
+    """Owners and permissions.
+
+    As another user, which only root can try."""
     if os.geteuid() != 0:
         t.skip("not root: owners are not tried")
     with t.server(BUSY) as s:
@@ -1123,7 +1226,9 @@ def owners(t):
         t.eq(len([p for p in snapshot(s) if p.startswith("/seq/")]), 4, "the tree")
 
 
-def read_only_disk(t):
+@pytest.mark.when(group="full")
+def test_read_only_disk(t):
+    """read-only: a filesystem."""
     with small_disk(40) as disk:
         with t.server(BUSY, folder=disk) as s:
             with s.client(timeout=LONG) as c:
@@ -1142,64 +1247,6 @@ def read_only_disk(t):
             s.start()
 
 
-MANY = {"logSegmentBytes": SEGMENT, "logRetainBytes": 4 * MIB, "jute.maxbuffer": 200000, "maxSessionTimeout": 600000}
-MAIN = [
-    ("restart: orderly, the state file at the end only", restart, True, False),
-    ("restart: kill -9, from the log", restart, False, False),
-    ("restart: orderly, segments recycled", restart, True, True),
-    ("restart: kill -9, segments recycled", restart, False, True),
-    ("restart: kill -9, read back in pieces", read_back_in_pieces),
-    ("restart: other sizes, another folder for the log", settings_change),
-    ("size: large values, transactions all the time", bounded,
-     dict(MANY, stateIntervalMs=20), 600, 60000, 30),
-    ("size: large values, transactions now and then", bounded, MANY, 600, 60000, 30),
-    ("size: one node, again and again", bounded, MANY, 600, 5000, 1),
-    ("torn: what nothing confirms", torn_tail),
-    ("rot: in the log", rot_in_log),
-    ("rot: in the state file", rot_in_state),
-    ("rot: in the state file, where only writes go", rot_on_the_way),
-    ("files that are missing", missing_files),
-    ("files of another folder or server", mixed_folders),
-    ("files of another age", ages),
-    ("files of a newer program", newer_formats),
-    ("--check-data: healthy, copied, none", check_healthy),
-    ("--check-data, --dump-data: of a running server", check_running),
-    ("--dump-data: all of it, in JSON", dump, False),
-    ("--dump-data: behind segments that are gone", dump, True),
-    ("--dump-data: of a damaged folder", dump_damaged),
-    ("formats.md: its SQL", sql_of_the_page),
-    ("owners and permissions", owners),
-]
-FULL = [
-    ("full: a ballast, up to the reserve", full_by_ballast, MIB),
-    ("full: a ballast takes all there is", full_by_ballast, 0),
-    ("full: the tree fills the disk, deletes make room", full_by_writes, 4000, 1),
-    ("full: the tree fills the disk at full speed", full_by_writes, 8000, 32),
-    ("full: full and not full, while clients write", full_by_sets),
-    ("full: before the start", full_before_start),
-    ("read-only: a filesystem", read_only_disk),
-]
-ERRORS = [("error: " + fault[0], disk_error) + fault for fault in FAULTS] + [
-    ("error: reading", read_error)]
-
-
-def more(parser):
-    parser.add_argument("--group", choices=["main", "full", "errors", "long"], default="main")
-    parser.add_argument("--module", help="errors: the module that makes them")
-    parser.add_argument("--seconds", type=float, help="long: how long to write; by default, twice what the log keeps")
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__, more)
-    runner = pandotest.Runner(options, server_class)
-    if options.group == "errors":
-        options.module = os.path.abspath(options.module)
-    tests = {"main": MAIN, "full": FULL, "errors": ERRORS, "long": [
-        ("size: written at full speed", at_full_speed, options.seconds, 1000, 5000)]}
-    for name, function, *args in tests[options.group]:
-        runner.run(name, function, *args)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(group="long")
+def test_size_at_full_speed(t):
+    at_full_speed(t, t.options.seconds, 1000, 5000)

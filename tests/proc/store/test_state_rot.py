@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """The disk changes what the state file has while pandod runs: it ends before that leads new rows astray."""
 
 import contextlib
 import os
 import sqlite3
 import struct
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from datadir import BUSY, LONG, PATIENCE, check, database, patch, recycled  # noqa: E402
-from zkwire import Closed  # noqa: E402
+from datadir import BUSY, LONG, PATIENCE, check, database, patch, recycled
+from zkwire import Closed
+
+pytestmark = pytest.mark.no_asan
 
 
 def written_until_it_ends(t, s, paths, size, at_once, meanwhile=None):
@@ -40,8 +37,10 @@ def nothing_lost(t, s, acked):
         t.eq([path for path in acked if c.must("get", path)[0] < acked[path]], [], "acknowledged and lost")
 
 
-def rot_underneath(t):
-    """Pages that lead to others change after they were checked: no row is put where they lead."""
+def test_rot_underneath(t):
+    """Rot: of pages that lead to others, while the server runs.
+
+    Pages that lead to others change after they were checked: no row is put where they lead."""
     with t.server(BUSY) as s:
         paths = ["/many/%d" % n for n in range(12000)]  # with their data more than SQLite keeps in memory
         with s.client(timeout=LONG) as c:
@@ -77,8 +76,10 @@ def rot_underneath(t):
         t.eq(s.terminate(PATIENCE), 0, "status")
 
 
-def rot_in_wal(t):
-    """The WAL changes before it is in the state file: none of it gets there, and the next start has it from the log."""
+def test_rot_in_wal(t):
+    """Rot: in the WAL, while the server runs.
+
+    The WAL changes before it is in the state file: none of it gets there, and the next start has it from the log."""
     with t.server(BUSY) as s:
         paths = ["/n%d" % n for n in range(100)]
         with s.client(timeout=LONG) as c:
@@ -95,20 +96,3 @@ def rot_in_wal(t):
         nothing_lost(t, s, acked)
         t.eq(s.terminate(PATIENCE), 0, "status")
         check(t, s.data, 0, "afterwards", ["all is well"])
-
-
-TESTS = [
-    ("rot: of pages that lead to others, while the server runs", rot_underneath),
-    ("rot: in the WAL, while the server runs", rot_in_wal),
-]
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for name, function in TESTS:
-        runner.run(name, function)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The data API under /v1. Every exchange is checked against the OpenAPI file, and all that the file describes must
 occur. The cases of a module in cases/ share what its `fixture` makes, or else one standalone server."""
 
@@ -6,34 +5,42 @@ import contextlib
 import inspect
 import os
 import re
-import sys
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python"), HERE]
+import pytest
 
-import pandotest  # noqa: E402
+import httpapi
+import pandotest
+from cases import config, decryption, history, keys, locks, members, nodes, retries, security, sessions, waiting
 
-try:
-    import cipher  # noqa: F401
-    import httpapi
-except ImportError:
-    pandotest.skip("python3-cryptography, python3-jsonschema and python3-yaml")
-
-from cases import config, decryption, history, keys, locks, members, nodes, retries, security, sessions  # noqa: E402
-from cases import waiting  # noqa: E402
+pytestmark = [pytest.mark.quick, pytest.mark.threads, pytest.mark.gate(stage="address"),
+              pytest.mark.gate(stage="thread")]
 
 SETTINGS = {"minSessionTimeout": 200, "watchHistoryBytes": 1 << 20, "ioThreads": 3}
 
 
-def cases_of(t, module):
-    name = module.__name__.split(".")[-1]
-    cases = [("%s.%s" % (name, key[5:]), case) for key, case in vars(module).items()
-             if key.startswith("test_") and inspect.isfunction(case)]
-    return [(key, case) for key, case in cases if (t.options.only or "") in key]
+def cases_of(*modules):
+    return [pytest.param(module, case, id="%s.%s" % (module.__name__.split(".")[-1], key[5:])) for module in modules
+            for key, case in vars(module).items() if key.startswith("test_") and inspect.isfunction(case)]
 
 
-def description(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with httpapi.serve(t, SETTINGS) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def fixtures(t):
+    with pandotest.Shared(t, lambda module: module.fixture(t)) as shared:
+        yield shared
+
+
+@pytest.mark.parametrize("module, case", cases_of(nodes, waiting, sessions, locks, retries, config))
+def test_standalone(t, server, module, case):
+    case(t, server)
+
+
+def test_description(t, server):
     with open(httpapi.SPEC_PATH, "rb") as spec:
         t.eq(server.api.get("/openapi.yaml").body, spec.read(), "the served file")
     folder, codes = os.path.dirname(httpapi.SPEC_PATH), set()
@@ -44,7 +51,7 @@ def description(t, server):
     t.eq(codes, set(httpapi.STATUSES), "error codes in the source")
 
 
-def orderly_stop(t, server):
+def test_orderly_stop(t, server):
     """Under a sanitizer, the status also tells of leaks."""
     api = server.api
     holder, waiter = api.session(), api.session()
@@ -63,26 +70,10 @@ def orderly_stop(t, server):
         pending.close()
 
 
-def everything_was_tried(t):
+@pytest.mark.parametrize("module, case", cases_of(security, decryption, members, history, keys))
+def test_with_its_own_servers(t, fixtures, module, case):
+    case(t, fixtures.get(module))
+
+
+def test_everything_was_tried(t):
     t.eq(httpapi.unused(), [], "parameters and statuses that no case has shown")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with httpapi.serve(t, SETTINGS) as server:
-        for module in nodes, waiting, sessions, locks, retries, config:
-            for name, case in cases_of(t, module):
-                t.run(name, case, server)
-        t.run("description", description, server)
-        t.run("orderly_stop", orderly_stop, server)
-    for module in security, decryption, members, history, keys:
-        if cases_of(t, module):
-            with module.fixture(t) as fixture:
-                for name, case in cases_of(t, module):
-                    t.run(name, case, fixture)
-    t.run("everything_was_tried", everything_was_tried)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

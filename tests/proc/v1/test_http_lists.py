@@ -1,17 +1,15 @@
-#!/usr/bin/env python3
 """Every list of /v1 and /commands is streamed. Those of /v1 are longer, as JSON, than a reply may be in memory."""
 
 import contextlib
 import json
-import os
-import sys
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import web  # noqa: E402
-import zkwire  # noqa: E402
+import pandotest
+import web
+import zkwire
+
+pytestmark = pytest.mark.asan
 
 BUFFER_BYTES = 1 << 20
 DATA = "\x01" * 2000  # six times as long in JSON
@@ -38,11 +36,43 @@ def sized_body(http, method, path, headers=None):
     return body if b"Content-Length: %d" % len(body) in head.split(b"\r\n") else b""
 
 
-def large_values(t, http):
-    for name, data in ("text", '\u00e4"\1'.encode() * 100000), ("binary", b"\xff" * 400000):
-        create(http, f"/v/{name}?parents", data=data)
-        t.ok(sized_body(http, "GET", "/v1/nodes/v/" + name) == http.get("/v1/nodes/v/" + name).body, name)
-    t.ok(sized_body(http, "GET", "/v1/nodes/v?tree").endswith(b"}\n"), "a page of the tree")
+@pytest.fixture(scope="module")
+def http():
+    return web.Port()
+
+
+@pytest.fixture(scope="module")
+def server(http):
+    with pandotest.Pandod({"httpAddress": http.address, "httpMaxBufferBytes": BUFFER_BYTES, "httpMaxBodyBytes": "512k",
+                           "maxSessionTimeout": 3600000, "unsafeNoFsync": "yes", "maxClientCnxns": 0,
+                           "history.exclude": "/r/secret", "4lw.commands.whitelist": "*"}) as server:
+        pandotest.wait_until(lambda: http.status("/readyz") == 200, "the start")
+        yield server
+
+
+def test_commands(t, http, server):
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(server.client(timeout=600000 + i % 3)) for i in range(2 * COUNT)]
+        ids = {client.session.id for client in clients}
+        owned = {client.session.id: [f"/{i}-{name}" for name in NAMES[:20]] for i, client in enumerate(clients[:2])}
+        watched = [f"/{i:02}{DATA}" for i in range(25)]
+        for client in clients[:2]:
+            for path in owned[client.session.id]:
+                client.must("create", path, flags=zkwire.EPHEMERAL)
+            for path in watched:
+                client.err("exists", path, watch=True)
+
+        t.ok(ids <= {one["session_id"] for one in listing(t, http, "cons")["connections"]}, "connections")
+        t.ok(len(listing(t, http, "stats")["connections"]) >= len(ids), "the same in brief")
+        dump = listing(t, http, "dump")
+        t.ok(ids <= {one for some in dump["expiry_time_to_session_ids"].values() for one in some}, "deadlines")
+        t.ok({int(one): sorted(paths) for one, paths in dump["session_id_to_ephemeral_paths"].items()} == owned, "dump")
+        t.ok(ids <= {int(one["id"], 16) for one in listing(t, http, "sessions")["sessions"]}, "sessions")
+        page = listing(t, http, f"sessions?limit=1&from={min(owned):x}")
+        t.ok(sorted(page["sessions"][0]["ephemerals"]) == owned[min(owned)], "one session")
+        t.ok(listing(t, http, "wchp")["path_to_session_ids"] == dict.fromkeys(watched, sorted(owned)), "by path")
+        by_session = listing(t, http, "wchc").get("session_id_to_watched_paths")
+        t.ok(by_session == {str(one): watched for one in owned}, "watches")
 
 
 def long_reply(t, http, path, method="GET", headers=None):
@@ -59,7 +89,16 @@ def long_reply(t, http, path, method="GET", headers=None):
     return reply.json
 
 
-def names(t, http):
+@pytest.mark.usefixtures("server")
+def test_large_values(t, http):
+    for name, data in ("text", '\u00e4"\1'.encode() * 100000), ("binary", b"\xff" * 400000):
+        create(http, f"/v/{name}?parents", data=data)
+        t.ok(sized_body(http, "GET", "/v1/nodes/v/" + name) == http.get("/v1/nodes/v/" + name).body, name)
+    t.ok(sized_body(http, "GET", "/v1/nodes/v?tree").endswith(b"}\n"), "a page of the tree")
+
+
+@pytest.mark.usefixtures("server")
+def test_names(t, http):
     session = open_session(http)
     paths = [create(http, f"/n/{name}?ephemeral&parents", session)["path"] for name in NAMES]
     t.ok(long_reply(t, http, "nodes/n?children").get("children") == NAMES, "children")
@@ -67,7 +106,8 @@ def names(t, http):
     t.ok(long_reply(t, http, "session", headers=session).get("ephemerals") == paths, "a session's nodes")
 
 
-def history(t, http):
+@pytest.mark.usefixtures("server")
+def test_history(t, http):
     empty = create(http, "/h")["stat"]["czxid"]
     full = [create(http, f"/h/{i}", data=DATA) for i in range(COUNT)][-1]["stat"]["czxid"]
     for method, path, key, version in (("GET", f"changes/h?scope=tree&from={empty}", "changes", "after"),
@@ -78,7 +118,8 @@ def history(t, http):
         t.eq([item.get(version, item).get("data") for item in items].count(DATA), COUNT, key)
 
 
-def locks(t, http):
+@pytest.mark.usefixtures("server")
+def test_locks(t, http):
     session = open_session(http)
     nodes = [create(http, "/l/x__lock__?ephemeral&sequential&parents", session, DATA)["path"] for _ in range(COUNT)]
     line = long_reply(t, http, "locks/l")
@@ -86,7 +127,8 @@ def locks(t, http):
     t.eq([one["node"] for one in long_reply(t, http, "history/locks/l")["tenures"]], nodes, "its history")
 
 
-def incomplete_restore(t, http):
+@pytest.mark.usefixtures("server")
+def test_incomplete_restore(t, http):
     """The history leaves out /r/secret, so the plan comes inside an error."""
     empty = create(http, "/r/secret?parents")["stat"]["czxid"]
     for i in range(COUNT):
@@ -95,16 +137,6 @@ def incomplete_restore(t, http):
     t.eq((reply.error(), len(reply.body) > BUFFER_BYTES), ((409, "incomplete"), True), "the error")
     steps = reply.json["error"]["restored"]["steps"]
     t.eq([step["before"]["data"] for step in steps if step["action"] == "delete"], [DATA] * COUNT, "its plan")
-
-
-def configuration(t, http):
-    values = {f"key{i}": DATA for i in range(COUNT)}
-    create(http, "/config/layers/shop?parents", data="".join(f"{key}={value}\n" for key, value in values.items()))
-    sources = long_reply(t, http, "config/shop/default").get("propertySources", [])
-    t.ok([source for source in sources if source["source"]] == [{"name": "shop", "source": values}], "for Spring")
-    t.ok(long_reply(t, http, "config/shop/default?format=json") == values, "resolved")
-    create(http, "/config/layers/vast", data=f"a={DATA}\n" + "".join(f"key{i}=${{a}}\n" for i in range(3000)))
-    t.eq(http.get("/v1/config/vast/default?format=json").error(), (413, "too_large"), "too long even as pairs")
 
 
 def as_zookeeper_prints(value, indent="\n"):
@@ -131,42 +163,12 @@ def listing(t, http, command):
     return json.loads(text)
 
 
-def commands(t, http, server):
-    with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(server.client(timeout=600000 + i % 3)) for i in range(2 * COUNT)]
-        ids = {client.session.id for client in clients}
-        owned = {client.session.id: [f"/{i}-{name}" for name in NAMES[:20]] for i, client in enumerate(clients[:2])}
-        watched = [f"/{i:02}{DATA}" for i in range(25)]
-        for client in clients[:2]:
-            for path in owned[client.session.id]:
-                client.must("create", path, flags=zkwire.EPHEMERAL)
-            for path in watched:
-                client.err("exists", path, watch=True)
-
-        t.ok(ids <= {one["session_id"] for one in listing(t, http, "cons")["connections"]}, "connections")
-        t.ok(len(listing(t, http, "stats")["connections"]) >= len(ids), "the same in brief")
-        dump = listing(t, http, "dump")
-        t.ok(ids <= {one for some in dump["expiry_time_to_session_ids"].values() for one in some}, "deadlines")
-        t.ok({int(one): sorted(paths) for one, paths in dump["session_id_to_ephemeral_paths"].items()} == owned, "dump")
-        t.ok(ids <= {int(one["id"], 16) for one in listing(t, http, "sessions")["sessions"]}, "sessions")
-        page = listing(t, http, f"sessions?limit=1&from={min(owned):x}")
-        t.ok(sorted(page["sessions"][0]["ephemerals"]) == owned[min(owned)], "one session")
-        t.ok(listing(t, http, "wchp")["path_to_session_ids"] == dict.fromkeys(watched, sorted(owned)), "by path")
-        by_session = listing(t, http, "wchc").get("session_id_to_watched_paths")
-        t.ok(by_session == {str(one): watched for one in owned}, "watches")
-
-
-def main():
-    t, http = pandotest.Runner(*pandotest.arguments(__doc__)), web.Port()
-    with pandotest.Pandod({"httpAddress": http.address, "httpMaxBufferBytes": BUFFER_BYTES, "httpMaxBodyBytes": "512k",
-                           "maxSessionTimeout": 3600000, "unsafeNoFsync": "yes", "maxClientCnxns": 0,
-                           "history.exclude": "/r/secret", "4lw.commands.whitelist": "*"}) as server:
-        pandotest.wait_until(lambda: http.status("/readyz") == 200, "the start")
-        t.run("commands", commands, http, server)
-        for case in large_values, names, history, locks, incomplete_restore, configuration:
-            t.run(case.__name__, case, http)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.usefixtures("server")
+def test_configuration(t, http):
+    values = {f"key{i}": DATA for i in range(COUNT)}
+    create(http, "/config/layers/shop?parents", data="".join(f"{key}={value}\n" for key, value in values.items()))
+    sources = long_reply(t, http, "config/shop/default").get("propertySources", [])
+    t.ok([source for source in sources if source["source"]] == [{"name": "shop", "source": values}], "for Spring")
+    t.ok(long_reply(t, http, "config/shop/default?format=json") == values, "resolved")
+    create(http, "/config/layers/vast", data=f"a={DATA}\n" + "".join(f"key{i}=${{a}}\n" for i in range(3000)))
+    t.eq(http.get("/v1/config/vast/default?format=json").error(), (413, "too_large"), "too long even as pairs")

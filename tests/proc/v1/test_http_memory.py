@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
 """Costly input on the HTTP ports of a server with a small memory budget. The process stays within the budget, and
 serves the others meanwhile."""
 
 import contextlib
 import json
-import os
 import resource
 import socket
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from pandotest import peak_bytes, wait_until  # noqa: E402
+import pandotest
+import pki
+import web
+from pandotest import peak_bytes, wait_until
 
 BUDGET = 128 << 20
 LOGIN = {"Authorization": "Basic YW5uOnB3"}
@@ -36,7 +32,39 @@ def flood(number, count, payload):
         yield
 
 
-def long_hellos(t, server):
+@pytest.fixture(scope="module", autouse=True)
+def prerequisites():
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if files < 4096:
+        pandotest.skip("a limit of 4,096 open files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+
+
+@pytest.fixture(scope="module")
+def shared_server(t):
+    with tempfile.TemporaryDirectory() as folder:
+        ca = pki.CA(folder)
+        http, https, secure = web.Port(), web.Port(context=ca.context(ca.client("app"))), pandotest.free_port()
+        settings = {**ca.settings(ca.member("server")), "httpAddress": http.address, "httpsAddress": https.address,
+                    "secureClientPort": secure, "secureClientPortAddress": web.HOST, "maxClientCnxns": 0,
+                    "memoryBudgetBytes": BUDGET, "httpTimeoutMs": "1h", "4lw.commands.whitelist": "*",
+                    "enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}
+        with t.server(settings) as server:
+            server.http, server.https, server.secure = http, https, secure
+            wait_until(lambda: http.get("/readyz").status == 200, "ready")
+            yield server
+            t.eq(server.terminate(), 0, "the exit status: " + server.stderr()[-3000:])
+
+
+@pytest.fixture
+def server(t, shared_server):
+    """It has to stay within its budget."""
+    yield shared_server
+    print(f"# peak memory {peak_bytes(shared_server) >> 20} MiB")
+    t.ok(peak_bytes(shared_server) < BUDGET * 3 / 4, "the peak leaves room for a tree")
+
+
+def test_long_hellos(t, server):
     with flood(server.https.number, 1500, LONG_HELLO), flood(server.secure, 1500, LONG_HELLO):
         t.eq(server.https.get("/v1/whoami", LOGIN).status, 200, "HTTPS for another address")
         with web.Port(server.secure, server.https.context).socket() as sock:
@@ -45,7 +73,7 @@ def long_hellos(t, server):
                    "handshakes that made way")
 
 
-def many_values(t, server):
+def test_many_values(t, server):
     body = b'{"ops":[' + b"{}," * 1333000 + b"{}]}"
     for method, path in (("POST", "/v1/txn"), ("POST", "/v1/session"), ("PUT", "/v1/nodes/a?json"),
                          ("PUT", "/v1/nodes?acl")):
@@ -60,7 +88,7 @@ def many_values(t, server):
     t.eq(server.http.request("POST", "/v1/txn", LOGIN, json.dumps({"ops": ops})).status, 200, "a long transaction")
 
 
-def unfinished_requests(t, server):
+def test_unfinished_requests(t, server):
     number = server.http.number
     with flood(number, 60, b"PUT /v1/nodes/a HTTP/1.1\r\nContent-Length: 4000000\r\n\r\n" + b"x" * 3900000):
         t.eq(server.http.get("/readyz").status, 200, "beside bodies")
@@ -68,7 +96,7 @@ def unfinished_requests(t, server):
         t.eq(server.http.get("/readyz").status, 200, "beside headers")
 
 
-def long_replies(t, server):
+def test_long_replies(t, server):
     http = server.http
     for i in range(3):
         t.eq(http.request("PUT", f"/v1/nodes/big/{i}?parents", LOGIN, b"\x01" * 900000).status, 201, "a node")
@@ -88,12 +116,12 @@ def long_replies(t, server):
         t.eq(http.metrics()[hits], before, "connections that were closed")
 
 
-def missing_ancestors(t, server):
+def test_missing_ancestors(t, server):
     reply = server.http.request("PUT", "/v1/nodes" + "/a" * 60000 + "?parents", LOGIN, b"")
     t.eq((reply.error(), server.http.get("/v1/nodes/a", LOGIN).status), ((413, "too_large"), 404), "60,000 levels")
 
 
-def share_of_the_budget(t):
+def test_share_of_the_budget(t):
     def tree_limit(settings):
         with t.server({"memoryBudgetBytes": BUDGET, "4lw.commands.whitelist": "*", **settings}) as server:
             return wait_until(lambda: pandotest.metric(server, "zk_pando_memory_tree_limit_bytes"), "the tree's limit")
@@ -101,35 +129,3 @@ def share_of_the_budget(t):
     t.eq([whole - tree_limit({"httpAddress": web.Port().address}),
           whole - tree_limit({"admin.serverPort": pandotest.free_port()})], [BUDGET // 16, BUDGET // 32],
          "the tree gives half of HTTP's share")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    if files < 4096:
-        pandotest.skip("a limit of 4,096 open files")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    with tempfile.TemporaryDirectory() as folder:
-        ca = pki.CA(folder)
-        http, https, secure = web.Port(), web.Port(context=ca.context(ca.client("app"))), pandotest.free_port()
-        settings = {**ca.settings(ca.member("server")), "httpAddress": http.address, "httpsAddress": https.address,
-                    "secureClientPort": secure, "secureClientPortAddress": web.HOST, "maxClientCnxns": 0,
-                    "memoryBudgetBytes": BUDGET, "httpTimeoutMs": "1h", "4lw.commands.whitelist": "*",
-                    "enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}
-        with t.server(settings) as server:
-            server.http, server.https, server.secure = http, https, secure
-            wait_until(lambda: http.get("/readyz").status == 200, "ready")
-
-            def within_budget(t, case):
-                case(t, server)
-                print(f"# peak memory {peak_bytes(server) >> 20} MiB")
-                t.ok(peak_bytes(server) < BUDGET * 3 / 4, "the peak leaves room for a tree")
-            for case in long_hellos, many_values, unfinished_requests, long_replies, missing_ancestors:
-                t.run(case.__name__.replace("_", " "), within_budget, case)
-            t.eq(server.terminate(), 0, "the exit status: " + server.stderr()[-3000:])
-    t.run("a share of the budget", share_of_the_budget)
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()

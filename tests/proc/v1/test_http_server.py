@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pandod's HTTP server: ports, errors, origins, limits and TLS."""
 
 import contextlib
@@ -6,19 +5,20 @@ import os
 import socket
 import ssl
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from slow_links import preloaded  # noqa: E402
+import built
+import command
+import pandotest
+import pki
+import web
+from pandotest import wait_until
+from slow_links import preloaded
+
+pytestmark = pytest.mark.threads
 
 FRIEND = "https://console.example.org"
 LIVEZ = b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -35,7 +35,35 @@ def hits(port, limit):
     return port.metrics()['pando_limit_hits_total{limit="%s"}' % limit]
 
 
-def errors(t, port):
+@pytest.fixture(scope="module")
+def server(t):
+    port, admin, provider = web.Port(), web.Port(), web.Port()
+    settings = {"httpAddress": port.address, "admin.serverPort": admin.number, "httpTimeoutMs": NEVER,
+                "metricsProvider.httpPort": provider.number, "httpMaxBodyBytes": 65536,
+                "httpAllowedHosts": "pando.example.org, *.corp.test", "httpAllowedOrigins": FRIEND}
+    with t.server(settings) as server:
+        server.http, server.admin, server.provider = port, admin, provider
+        wait_until(lambda: port.get("/readyz").status == 200, "ready")
+        yield server
+
+
+@pytest.fixture
+def port(server):
+    return server.http
+
+
+@pytest.fixture
+def admin(server):
+    return server.admin
+
+
+@pytest.fixture
+def ports(server):
+    """ZooKeeper's."""
+    return server.admin, server.provider
+
+
+def test_errors(t, port):
     t.eq(port.get("/nothing/h%C3%A9re").json["error"]["path"], "/nothing/hére", "the path")
     for path, expected in (("/metricsx", (404, "no_route")), ("/metrics/x", (404, "no_route")),
                            ("/a%zz", (400, "bad_url")), ("/a%00", (400, "bad_url")), ("/a%ff", (400, "bad_url")),
@@ -64,7 +92,7 @@ def errors(t, port):
              "%r is refused, and ends its connection: %r" % (request, text))
 
 
-def connections(t, port):
+def test_connections(t, port):
     with port.socket() as sock:
         sock.sendall(LIVEZ + b"HEAD /metrics HTTP/1.1\r\n\r\n" + b"GET /commands/ruok HTTP/1.0\r\n\r\n")
         sock.shutdown(socket.SHUT_WR)
@@ -73,7 +101,7 @@ def connections(t, port):
     t.ok(b"# HELP" not in text and text.endswith(b'"error" : null\n}\n'), "HEAD has no body: %r" % text)
 
 
-def chunks(t, port):
+def test_chunks(t, port):
     request = (b"\r\n" + CHUNKED + b'3;name=value\r\na;b\r\n00A ; a="b;c" ;d\r\n0;x\r\n\r\nend\r\n0;last\r\n'
                b'If-Match: "1"\r\nHost: evil.test\r\n\r\n' + b"GET /v1/nodes/chunks?raw HTTP/1.0\r\n\r\n")
     for size in len(request), 1:
@@ -91,7 +119,7 @@ def chunks(t, port):
         t.eq(web.read_reply(sock).error(), (413, "body_too_large"), "and then refused")
 
 
-def absolute_targets(t, port):
+def test_absolute_targets(t, port):
     with port.socket() as sock:
         for target, host, status in ((b"http://localhost:1/commands/ruok?a=b", b"evil.test", 200),
                                      (b"HTTP://127.0.0.1", b"localhost", 200),
@@ -101,13 +129,13 @@ def absolute_targets(t, port):
             t.eq(web.read_reply(sock).status, status, f"{target!r}, on one connection")
 
 
-def partial_writes(t, port):
+def test_partial_writes(t, port):
     port.request("PUT", "/v1/nodes/whole", body=b"whole")
     reply = port.request("PUT", "/v1/nodes/whole", {"Content-Range": "bytes 0-1/5"}, b"WH")
     t.eq((reply.error(), port.get("/v1/nodes/whole?raw").body), ((400, "bad_request"), b"whole"), "Content-Range")
 
 
-def origins(t, port):
+def test_origins(t, port):
     for host, status in (("localhost:1", 200), ("[::1]:80", 200), ("10.1.2.3", 200), (socket.gethostname(), 200),
                          ("Pando.Example.Org.", 200), ("a.b.corp.test", 200), ("corp.test", 403),
                          ("evilcorp.test", 403), ("localhost.evil.test", 403), ("127.0.0.1.evil.test", 403)):
@@ -130,7 +158,7 @@ def origins(t, port):
         t.eq((reply.status, reply.headers["Access-Control-Allow-Origin"]), (status, FRIEND), "a listed origin")
 
 
-def sizes(t, port):
+def test_sizes(t, port):
     t.eq(port.get("/livez", {"Cookie": "x" * 130000}).status, 200, "headers within the limit")
     t.eq(port.get("/livez", {"X": "x" * 132000}).error(), (400, "bad_request"), "long headers")
     t.eq(port.request("GET", "/livez", body=b"x" * 65536).status, 200, "a body at the limit")
@@ -145,7 +173,7 @@ def sizes(t, port):
     t.eq(hits(port, "http_memory"), before + 1, "counted")
 
 
-def monitoring_ports(t, ports):
+def test_monitoring_ports(t, ports):
     for port in ports:
         for path in ("/metrics", "/livez", "/readyz", "/commands/stat", "/commands"):
             t.eq(port.get(path).status, 200, path)
@@ -155,20 +183,7 @@ def monitoring_ports(t, ports):
             t.eq(port.request(method, path).error(), (404, "no_route"), path)
 
 
-def shared(t):
-    port, admin, provider = web.Port(), web.Port(), web.Port()
-    settings = {"httpAddress": port.address, "admin.serverPort": admin.number, "httpTimeoutMs": NEVER,
-                "metricsProvider.httpPort": provider.number, "httpMaxBodyBytes": 65536,
-                "httpAllowedHosts": "pando.example.org, *.corp.test", "httpAllowedOrigins": FRIEND}
-    with t.server(settings) as server:
-        wait_until(lambda: port.get("/readyz").status == 200, "ready")
-        for case in (errors, connections, chunks, absolute_targets, partial_writes, origins, sizes):
-            t.run(case.__name__, case, port)
-        t.run("ZooKeeper's ports serve only monitoring", monitoring_ports, (admin, provider))
-        t.run("a stop with requests under way", stop, server, port, admin)
-
-
-def stop(t, server, port, admin):
+def test_stop(t, server, port, admin):
     t.ok("listening for HTTP on %s, for monitoring only" % admin.address in server.stderr(), "the client's address")
     with port.socket() as idle, port.socket() as busy:
         idle.sendall(b"GET /met")
@@ -176,7 +191,7 @@ def stop(t, server, port, admin):
         t.eq(server.terminate(), 0, "the exit status")
 
 
-def configuration(t):
+def test_configuration(t):
     with socket.create_server((web.HOST, 0)) as taken, tempfile.TemporaryDirectory() as folder:
         number = taken.getsockname()[1]
         with t.server({"admin.serverPort": number, "metricsProvider.httpPort": number}) as server:
@@ -197,7 +212,7 @@ def configuration(t):
             t.ok(done.returncode == 1 and text in done.stderr, "%s: %s" % (words, done.stderr))
 
 
-def connection_limit(t):
+def test_connection_limit(t):
     port, admin = web.Port(), web.Port()
     whoami = b"GET /v1/whoami HTTP/1.1\r\n\r\n"
     with t.server({"httpAddress": port.address, "admin.serverPort": admin.number, "httpMaxConnections": 4,
@@ -228,7 +243,7 @@ def connection_limit(t):
         wait_until(lambda: port.get("/v1/whoami").status == 200, "the place is free again")
 
 
-def slow_readers(t):
+def test_slow_readers(t):
     """The kernel calls a socket writable only when much of its buffer is free, which here takes longer than the
     timeout. A reader that a slow machine has stalled tries again."""
     def read_slowly(port):
@@ -250,7 +265,7 @@ def slow_readers(t):
                 t.ok(wait_until(lambda port=port: read_slowly(port), "a whole reply"), "a steady reader gets all")
 
 
-def closing_alert(t):
+def test_closing_alert(t):
     """A reply that ends with its connection needs TLS's close_notify, even if the socket is full just then."""
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
@@ -260,7 +275,7 @@ def closing_alert(t):
         with t.server({**ca.settings(ca.member("server")), "httpsAddress": http.address,
                        "secureClientPort": words.number, "secureClientPortAddress": words.host}, start=False) as server:
             plain = server.command
-            server.command = lambda: preloaded(os.environ["PANDO_FULL_SOCKET"]) + plain()
+            server.command = lambda: preloaded(built.FULL_SOCKET) + plain()
             server.start()
             for port, request in (http, b"GET /metrics HTTP/1.0\r\n\r\n"), (words, b"srvr"):
                 with port.socket() as sock:
@@ -269,7 +284,7 @@ def closing_alert(t):
                     t.ok(web.read_all(sock).endswith(b"\n"), "the whole reply, and no error at its end")
 
 
-def time_limits(t):
+def test_time_limits(t):
     """A slow machine may also time out the requests that should work, so those are repeated."""
     port = web.Port()
 
@@ -293,7 +308,7 @@ def time_limits(t):
         wait_until(served, "an idle connection is closed after its reply")
 
 
-def https(t):
+def test_https(t):
     with tempfile.TemporaryDirectory() as folder:
         ca, other = pki.CA(folder), pki.CA(os.path.join(folder, "other"), "other")
         root, ops, app, revoked = (ca.client(name) for name in ("root", "ops", "app", "revoked"))
@@ -345,15 +360,3 @@ def https(t):
             wait_until(lambda: plain.get("/readyz").status == 200, "ready")
             t.eq(port(None).get("/commands/dump").status, 403, "want: no certificate, no identity")
             t.ok(refused(other.client("ops")), "want: a certificate must still be good")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    shared(runner)
-    for case in (configuration, connection_limit, slow_readers, closing_alert, time_limits, https):
-        runner.run(case.__name__.replace("_", " "), case)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What Spring applications get from /v1/config, on ordinary roots and on imported repositories.
 
 spring_recorded.json has a repository, and 34 runs of the real client against the real Config Server on it (Spring Boot
@@ -10,18 +9,18 @@ import json
 import pathlib
 import random
 import subprocess
-import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import logins  # noqa: E402
-import pandotest  # noqa: E402
-import web  # noqa: E402
-from command import expect, pando  # noqa: E402
-from spring_client import Application  # noqa: E402
+import command
+import logins
+import pandotest
+import web
+from command import expect, pando
+from spring_client import Application
+
+pytestmark = pytest.mark.quick
 
 RECORDED = json.loads(pathlib.Path(__file__).with_name("spring_recorded.json").read_text(encoding="utf-8"))
 INEXPRESSIBLE = ("notp", "kube")
@@ -79,7 +78,26 @@ def replay(t, run, fetch):
     return application
 
 
-def the_model(t, _):
+@pytest.fixture(scope="module")
+def server(t):
+    port = web.Port()
+    with tempfile.TemporaryDirectory() as directory:
+        ring = directory + "/ring"
+        assert pando("key", "new", PANDO_KEYRING=ring)[0] == 0
+        with t.server({"httpAddress": port.address, "httpKeyring": ring, "httpDecryptRoots": "/teams",
+                       logins.SUPER_DIGEST: logins.digest_id(SUPER)}) as server:
+            server.http = port
+            server.ring = ring
+            pandotest.wait_until(lambda: port.status("/v1/whoami") == 200, "the HTTP port")
+            yield server
+
+
+@pytest.fixture
+def root(t, server, request):
+    return Root(t, server, "/teams/" + request.function.__name__.removeprefix("test_"))
+
+
+def test_the_model(t):
     for run in RECORDED["runs"]:
         replies = {request["path"]: request["sources"] for request in run["requests"] if request["status"] == 200}
         if application := replay(t, run, replies.get):
@@ -92,7 +110,7 @@ def contents(sources):
             for _, source in sources or [] if source]
 
 
-def the_recorded_runs(t, root):
+def test_the_recorded_runs(t, root):
     expect(t, root.load(RECORDED["files"]), 1, "notp.yml:3: ", "kube.yml:3: ", "nothing was changed")
     t.eq(root.get("/mail/default").status, 404, "the root after that")
     files = {name: text for name, text in RECORDED["files"].items() if not name.startswith(INEXPRESSIBLE)}
@@ -114,7 +132,7 @@ def the_recorded_runs(t, root):
     t.eq(root.must("get", "app.maxRows", "-a", "relax", "-p", "prod"), "2\n", "another spelling")
 
 
-def ordinary_layers(t, root):
+def test_ordinary_layers(t, root):
     """Each key is in a random set of layers, which changes before each refresh."""
     dice, applications = random.Random(1), {}
     layers = ["".join(parts) for parts in itertools.product(("mail", "application"), ("", ",default", ",prod", ",eu"),
@@ -135,7 +153,7 @@ def ordinary_layers(t, root):
                 t.eq((fresh.bound(), running.bound()), (shown, shown), f"{option}={profiles}, started and refreshed")
 
 
-def ordinary_secrets(t, root):
+def test_ordinary_secrets(t, root):
     root.must("set", "mail", "db.url=dev", "db.password=dev")
     root.must("set", "application,prod", "db.url=prod")
     root.encrypt("application,prod", "db.password", "prod")
@@ -147,7 +165,7 @@ def ordinary_secrets(t, root):
     expect(t, root.run("get", "token", "-a", "mail,common"), 2, "cannot contain")
 
 
-def later_imports(t, root):
+def test_later_imports(t, root):
     def rules(order):
         return "rules:\n" + "".join(f'  "{rule}": x\n' for rule in order) + "z: {b: 1, a: 2}\n"
 
@@ -181,7 +199,7 @@ def later_imports(t, root):
     expect(t, root.run("set", "mail,prod", "a=1"), 2, "mail-prod")
 
 
-def a_watcher(t, root):
+def test_a_watcher(t, root):
     """It begins on an ordinary root, and follows to the layers that each import makes it need."""
     root.must("set", "application", "k=0")
     words = ["timeout", str(command.PATIENCE), command.TOOL, "config", "watch", "k", "-a", "order-service",
@@ -202,13 +220,13 @@ def a_watcher(t, root):
             watch.terminate()
 
 
-def a_large_repository(t, root):
+def test_a_large_repository(t, root):
     expect(t, root.load({f"app{i}.yml": "k: " + str(i) * 200000 for i in range(6)}), 0, "did not fit")
     t.eq([root.get(f"/app{i}/default?format=json").json["k"][0] for i in range(6)], list("012345"), "all files")
     expect(t, root.load({"app0.yml": "k: " + "x" * 600000}), 10, "app0")
 
 
-def refusals(t, root):
+def test_refusals(t, root):
     good = {"mail.yml": "a: 1\n---\nb: 2"}
     for files, text in (({"sub/mail.yml": "a: 1"}, "sub: skipped"), ({"a,b.yml": "a: 1"}, "rename the file"),
                         ({"a.yml": "a: 1\nspring.config.import: more.yml"}, "a.yml:2: spring.config.import"),
@@ -234,7 +252,95 @@ def refusals(t, root):
           root.run("get", "a", "-a", "mail")[0]), (401, 7), "a document that may not be read")
 
 
-def blanks_in_lists(t, root):
+def test_a_checkout_without_a_label(t, root):
+    expect(t, root.load(checkout("master", "one")), 0)
+    t.eq(by_label(root), ["one", "one", "one", 404], "with and without its label")
+    expect(t, root.load(checkout(None, "two")), 0)
+    feature = checkout("a/b", "new")
+    worktree = {"w/mail.yml": "k: new", "w/.git": "gitdir: ../g\n", "g/HEAD": feature[".git/HEAD"]}
+    for files, below in (feature, ""), (feature | {"sub/mail.yml": "k: new"}, "/sub"), (worktree, "/w"):
+        expect(t, root.load(files, below=below), 2, "get master", "--label")
+    expect(t, root.load(feature, "--label", "a/b"), 0)
+    t.eq(by_label(root), ["two", "two", "two", "new"], "a feature branch beside it")
+    t.eq(root.must("get", "k", "-a", "mail", "-l", "master"), "two\n", "the library")
+    expect(t, root.load(checkout("main", "three"), "--label", "main"), 0, "replaces the branch master")
+    expect(t, root.load(checkout("main", "three")), 0, "no change")
+    root.must("unset", "application", "$pando.checkout")
+    expect(t, root.load(feature), 0, "from now on", "with --label too")
+    expect(t, root.load(feature, "--label", "a/b"), 0, "without --label too")
+
+
+def test_master_by_its_label(t, root):
+    expect(t, root.load(checkout("master", "old"), "--label", "master"), 0)
+    expect(t, root.load(checkout("a/b", "new")), 2, "get master")
+    t.eq(by_label(root), ["old", "old", "old", 404], "it stands in for main")
+    t.eq(root.must("get", "k", "-a", "mail"), "old\n", "the library")
+    expect(t, root.load(checkout("main", "new"), "--label", "main"), 0)
+    t.eq(by_label(root), ["new", "new", "old", 404], "until there is one")
+
+
+def checkout(branch, value):
+    return {"mail.yml": f"k: {value}", ".git/HEAD": f"ref: refs/heads/{branch}\n" if branch else "1" * 40}
+
+
+def by_label(root):
+    replies = (root.get(f"/mail/default{label}?format=json") for label in ("", "/main", "/master", "/a(_)b"))
+    return [reply.json.get("k", reply.status) for reply in replies]
+
+
+def test_a_folder_for_each_service(t, root):
+    files = {"application.yml": "k: shared", "mail/application.yml": "k: mail\n---\nsecond: 2",
+             "mail/mail-prod.yml": "gone: 1", "shop/application.yml": "k: shop\nown: 1"}
+    option = "--search-paths", "{application}"
+    expect(t, root.load(files), 2, "mail/application.yml would not be served")
+    for wrong, status in ("{app}", 2), ("../x", 2), ("x" * 2000, 2), ("typo", 1):
+        expect(t, root.load(files, "--search-paths", wrong), status, "--search-paths")
+    expect(t, root.load(files, *option), 0)
+    application = root.start(PROD)
+    t.eq(application.values(), {"k": "mail", "second": "2", "gone": "1"}, "its own folder")
+    t.eq([root.render("-a", name)["k"] for name in ("shop", "other", "*")], ["shop", "shared", "shared"], "others")
+    del files["mail/mail-prod.yml"]
+    expect(t, root.load(files), 2, "--search-paths '{application}'")
+    expect(t, root.load(files, *option), 0)
+    expect(t, root.load(files, *option), 0, "no change")
+    root.encrypt("mail(_)application", "k", "secret")
+    application.refresh()
+    t.eq(application.values(), {"k": "secret", "second": "2"}, "after a refresh")
+    expect(t, root.load(files, "--search-paths", "/"), 0, "mail: skipped")
+    t.eq(root.start().values(), {"k": "shared"}, "the top alone")
+
+
+def test_the_order_of_folders(t, root):
+    """The expected orders follow from Spring's source; they were not recorded."""
+    names = ("mail", "application-prod", "mail/application", "mail/mail", "prod/mail", "eu/mail", "main/mail",
+             "teams/a/mail/mail-prod", "teams/b/application")
+    for paths, order in (
+            (" /{profile}/, ./{application}", "application-prod mail/mail mail/application prod/mail eu/mail mail"),
+            ("{label},e?", "application-prod eu/mail main/mail mail"),
+            ("main,ma*", "application-prod mail/mail mail/application main/mail mail"),
+            ("teams/**", "teams/a/mail/mail-prod application-prod teams/b/application mail"),
+            ("**/{application}", "teams/a/mail/mail-prod application-prod mail/mail mail/application mail"),
+            ("*", "application-prod prod/mail main/mail mail/mail mail/application eu/mail mail")):
+        expect(t, root.load({name + ".yml": f"k: {name}\n{name}: 1" for name in names}, "--search-paths", paths), 0)
+        t.eq([source["k"] for _, source in root.fetch("/mail/eu,prod") if source], order.split(), paths)
+        t.eq(list(root.render("-a", "mail", "-p", "eu,prod").items()),
+             list(root.start("--spring.profiles.active=eu,prod").bound().items()), "other readers, with " + paths)
+    root.must("set", "application", "$pando.search-paths=" + "*a" * 30 + "b", "$pando.folders.mail=" + "a" * 200)
+    t.eq(root.get("/mail/default").error(), (422, "bad_config"), "a pattern that would take too long")
+
+
+def test_references_to_variables(t, root):
+    expect(t, root.load({"application.yml": "HOST: far\nmyList: [1, 2]", "mail.properties": "\n".join((
+        "port=${PORT:8080}", "user=ann", "login=${USER:app}", "host=${HOST:none}:25", "maxRows=5", "my-list[0]=3",
+        "rows=${max-rows} ${maxRows} ${max_rows:no} ${MAXROWS}"))}), 0)
+    values = {"port": "8080", "user": "ann", "login": "app", "host": "far:25", "maxRows": "5", "my-list[0]": "3",
+              "rows": "5 5 no ${MAXROWS}"}
+    t.eq(root.must("get", *values, "HOST", "-a", "mail").splitlines(), [*values.values(), "far:25"], "config get")
+    t.eq((root.render("-a", "mail"), root.get("/mail/default?format=json").json), (values, values), "as files")
+    expect(t, root.run("get", "myList[1]", "-a", "mail"), 3)
+
+
+def test_blanks_in_lists(t, root):
     expect(t, root.load({"shop.yml": "db: development", "shop-prod.yml": "db: live", "mail.yml": "port: 25"}), 0)
     want = {"db": "live", "port": "25"}
     t.eq(root.render("-a", "shop, mail", "-p", "eu, prod"), root.get("/shop,mail/eu,prod?format=json").json, "render")
@@ -242,7 +348,7 @@ def blanks_in_lists(t, root):
     t.eq({key: str(value) for key, value in got.items()}, want, "over HTTP")
 
 
-def unserved_files(t, root):
+def test_unserved_files(t, root):
     """A Config Server would give db=live in each refused case, where the shared default is localhost."""
     def load(text, other, *options, name="mail.yml"):
         return root.load({"application.yml": "db: localhost", name: text, other: "db: live"}, *options)
@@ -267,111 +373,5 @@ def unserved_files(t, root):
     t.eq(root.start().values()["db"], "localhost", "with optional imports that find nothing")
 
 
-def checkout(branch, value):
-    return {"mail.yml": f"k: {value}", ".git/HEAD": f"ref: refs/heads/{branch}\n" if branch else "1" * 40}
-
-
-def by_label(root):
-    replies = (root.get(f"/mail/default{label}?format=json") for label in ("", "/main", "/master", "/a(_)b"))
-    return [reply.json.get("k", reply.status) for reply in replies]
-
-
-def a_checkout_without_a_label(t, root):
-    expect(t, root.load(checkout("master", "one")), 0)
-    t.eq(by_label(root), ["one", "one", "one", 404], "with and without its label")
-    expect(t, root.load(checkout(None, "two")), 0)
-    feature = checkout("a/b", "new")
-    worktree = {"w/mail.yml": "k: new", "w/.git": "gitdir: ../g\n", "g/HEAD": feature[".git/HEAD"]}
-    for files, below in (feature, ""), (feature | {"sub/mail.yml": "k: new"}, "/sub"), (worktree, "/w"):
-        expect(t, root.load(files, below=below), 2, "get master", "--label")
-    expect(t, root.load(feature, "--label", "a/b"), 0)
-    t.eq(by_label(root), ["two", "two", "two", "new"], "a feature branch beside it")
-    t.eq(root.must("get", "k", "-a", "mail", "-l", "master"), "two\n", "the library")
-    expect(t, root.load(checkout("main", "three"), "--label", "main"), 0, "replaces the branch master")
-    expect(t, root.load(checkout("main", "three")), 0, "no change")
-    root.must("unset", "application", "$pando.checkout")
-    expect(t, root.load(feature), 0, "from now on", "with --label too")
-    expect(t, root.load(feature, "--label", "a/b"), 0, "without --label too")
-
-
-def master_by_its_label(t, root):
-    expect(t, root.load(checkout("master", "old"), "--label", "master"), 0)
-    expect(t, root.load(checkout("a/b", "new")), 2, "get master")
-    t.eq(by_label(root), ["old", "old", "old", 404], "it stands in for main")
-    t.eq(root.must("get", "k", "-a", "mail"), "old\n", "the library")
-    expect(t, root.load(checkout("main", "new"), "--label", "main"), 0)
-    t.eq(by_label(root), ["new", "new", "old", 404], "until there is one")
-
-
-def a_folder_for_each_service(t, root):
-    files = {"application.yml": "k: shared", "mail/application.yml": "k: mail\n---\nsecond: 2",
-             "mail/mail-prod.yml": "gone: 1", "shop/application.yml": "k: shop\nown: 1"}
-    option = "--search-paths", "{application}"
-    expect(t, root.load(files), 2, "mail/application.yml would not be served")
-    for wrong, status in ("{app}", 2), ("../x", 2), ("x" * 2000, 2), ("typo", 1):
-        expect(t, root.load(files, "--search-paths", wrong), status, "--search-paths")
-    expect(t, root.load(files, *option), 0)
-    application = root.start(PROD)
-    t.eq(application.values(), {"k": "mail", "second": "2", "gone": "1"}, "its own folder")
-    t.eq([root.render("-a", name)["k"] for name in ("shop", "other", "*")], ["shop", "shared", "shared"], "others")
-    del files["mail/mail-prod.yml"]
-    expect(t, root.load(files), 2, "--search-paths '{application}'")
-    expect(t, root.load(files, *option), 0)
-    expect(t, root.load(files, *option), 0, "no change")
-    root.encrypt("mail(_)application", "k", "secret")
-    application.refresh()
-    t.eq(application.values(), {"k": "secret", "second": "2"}, "after a refresh")
-    expect(t, root.load(files, "--search-paths", "/"), 0, "mail: skipped")
-    t.eq(root.start().values(), {"k": "shared"}, "the top alone")
-
-
-def the_order_of_folders(t, root):
-    """The expected orders follow from Spring's source; they were not recorded."""
-    names = ("mail", "application-prod", "mail/application", "mail/mail", "prod/mail", "eu/mail", "main/mail",
-             "teams/a/mail/mail-prod", "teams/b/application")
-    for paths, order in (
-            (" /{profile}/, ./{application}", "application-prod mail/mail mail/application prod/mail eu/mail mail"),
-            ("{label},e?", "application-prod eu/mail main/mail mail"),
-            ("main,ma*", "application-prod mail/mail mail/application main/mail mail"),
-            ("teams/**", "teams/a/mail/mail-prod application-prod teams/b/application mail"),
-            ("**/{application}", "teams/a/mail/mail-prod application-prod mail/mail mail/application mail"),
-            ("*", "application-prod prod/mail main/mail mail/mail mail/application eu/mail mail")):
-        expect(t, root.load({name + ".yml": f"k: {name}\n{name}: 1" for name in names}, "--search-paths", paths), 0)
-        t.eq([source["k"] for _, source in root.fetch("/mail/eu,prod") if source], order.split(), paths)
-        t.eq(list(root.render("-a", "mail", "-p", "eu,prod").items()),
-             list(root.start("--spring.profiles.active=eu,prod").bound().items()), "other readers, with " + paths)
-    root.must("set", "application", "$pando.search-paths=" + "*a" * 30 + "b", "$pando.folders.mail=" + "a" * 200)
-    t.eq(root.get("/mail/default").error(), (422, "bad_config"), "a pattern that would take too long")
-
-
-def references_to_variables(t, root):
-    expect(t, root.load({"application.yml": "HOST: far\nmyList: [1, 2]", "mail.properties": "\n".join((
-        "port=${PORT:8080}", "user=ann", "login=${USER:app}", "host=${HOST:none}:25", "maxRows=5", "my-list[0]=3",
-        "rows=${max-rows} ${maxRows} ${max_rows:no} ${MAXROWS}"))}), 0)
-    values = {"port": "8080", "user": "ann", "login": "app", "host": "far:25", "maxRows": "5", "my-list[0]": "3",
-              "rows": "5 5 no ${MAXROWS}"}
-    t.eq(root.must("get", *values, "HOST", "-a", "mail").splitlines(), [*values.values(), "far:25"], "config get")
-    t.eq((root.render("-a", "mail"), root.get("/mail/default?format=json").json), (values, values), "as files")
-    expect(t, root.run("get", "myList[1]", "-a", "mail"), 3)
-
-
-def main():
-    t, port = pandotest.Runner(*pandotest.arguments(__doc__)), web.Port()
-    with tempfile.TemporaryDirectory() as directory:
-        ring = directory + "/ring"
-        assert pando("key", "new", PANDO_KEYRING=ring)[0] == 0
-        with t.server({"httpAddress": port.address, "httpKeyring": ring, "httpDecryptRoots": "/teams",
-                       logins.SUPER_DIGEST: logins.digest_id(SUPER)}) as server:
-            server.http, server.ring = port, ring
-            pandotest.wait_until(lambda: port.status("/v1/whoami") == 200, "the HTTP port")
-            for case in (the_model, the_recorded_runs, ordinary_layers, ordinary_secrets, later_imports, a_watcher,
-                         a_large_repository, refusals, a_checkout_without_a_label, master_by_its_label,
-                         a_folder_for_each_service, the_order_of_folders, references_to_variables, blanks_in_lists,
-                         unserved_files):
-                t.run(case.__name__.replace("_", " "), case, Root(t, server, "/teams/" + case.__name__))
-            t.run("an orderly stop", lambda t: t.eq(server.terminate(), 0, server.stderr()[-2000:]))
-    t.finish()
-
-
-if __name__ == "__main__":
-    main()
+def test_an_orderly_stop(t, server):
+    t.eq(server.terminate(), 0, server.stderr()[-2000:])

@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """Pages of children from a real server: details, watches, ACLs and roles, and several threads that build one index."""
 
-import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest
 import zkwire
-from pandotest import Pandod, Runner
+from pandotest import Checks, Pandod
 from roles import ANN_HASH, SETTINGS, run_as
 from zkwire import NOAUTH, OK, PAGE_BY_SEQUENCE, PAGE_DATA, PAGE_REVERSE, PAGE_STAT, PAGE_WATCH_FIRST
+
+pytestmark = pytest.mark.threads
 
 DELETED, CHILDREN_CHANGED = 2, 4
 
@@ -21,7 +17,13 @@ def index_bytes(server: Pandod) -> int:
     return int(dict(line.split("\t") for line in server.word("mntr").splitlines())["zk_pando_child_index_bytes"])
 
 
-def details(t: Runner, server: Pandod) -> None:
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server({**SETTINGS, "ioThreads": 4}) as server:
+        yield server
+
+
+def test_details(t: Checks, server: Pandod) -> None:
     with server.client() as c:
         c.must("create", "/details")
         for name, data in ("b", None), ("a", b"one"), ("c", b""):
@@ -38,7 +40,7 @@ def details(t: Runner, server: Pandod) -> None:
         t.eq(c.must("children_page", "/details", flags=PAGE_DATA, max_bytes=1).names, ["a"], "at least one child")
 
 
-def refusals(t: Runner, server: Pandod) -> None:
+def test_refusals(t: Checks, server: Pandod) -> None:
     with server.client() as c:
         t.eq(c.err("children_page", "/none", True), zkwire.NONODE, "a missing parent")
         for bad in ({"limit": -1}, {"max_bytes": -1}, {"flags": 32}, {"marks": ["x" * 253]},
@@ -49,7 +51,7 @@ def refusals(t: Runner, server: Pandod) -> None:
         t.eq(c.take_events(), [], "a refused request leaves no watch")
 
 
-def watches(t: Runner, server: Pandod) -> None:
+def test_watches(t: Checks, server: Pandod) -> None:
     with server.client() as c:
         c.must("create", "/line")
         line = [c.must("create", f"/line/{prefix}-lock-", flags=2) for prefix in "zyx"]
@@ -63,7 +65,7 @@ def watches(t: Runner, server: Pandod) -> None:
         t.eq([event[:2] for event in c.take_events()], [(CHILDREN_CHANGED, "/line")], "a child watch")
 
 
-def acls(t: Runner, server: Pandod) -> None:
+def test_acls(t: Checks, server: Pandod) -> None:
     closed = zkwire.acl_world(zkwire.ALL & ~zkwire.READ)
     with server.client() as c:
         c.must("create", "/acl")
@@ -77,7 +79,7 @@ def acls(t: Runner, server: Pandod) -> None:
         t.eq(c.take_events(), [], "no watch on what may not be read")
 
 
-def shared_index(t: Runner, server: Pandod) -> None:
+def test_shared_index(t: Checks, server: Pandod) -> None:
     """Readers on all threads ask at once for indexes that do not exist yet, while a writer changes the children."""
     stable = sorted(f"{n * 7919 % 6000:x}" for n in range(6000))
     with server.client() as writer:
@@ -95,7 +97,7 @@ def shared_index(t: Runner, server: Pandod) -> None:
     t.ok(2 * 4 * 6000 <= index_bytes(server) <= 2 * 10 * 6000, "two indexes, shared")
 
 
-def plain_ls(t: Runner, server: Pandod) -> None:
+def test_plain_ls(t: Checks, server: Pandod) -> None:
     """One getChildren, which is a snapshot and leaves no index."""
     names = sorted(str(n) for n in range(2100))
     with server.client() as c:
@@ -105,7 +107,7 @@ def plain_ls(t: Runner, server: Pandod) -> None:
     t.eq(index_bytes(server), before, "the size of the indexes")
 
 
-def roles(t: Runner, server: Pandod) -> None:
+def test_roles(t: Checks, server: Pandod) -> None:
     for line in ("create -p /app/child data", "access grant app r /app", "access bind app digest:ann:" + ANN_HASH,
                  "access grant top r /", "access bind top world:anyone", "access mode enforce"):
         run_as(t, server.hosts, line)
@@ -120,20 +122,7 @@ def roles(t: Runner, server: Pandod) -> None:
         t.eq(c.must("children_page", "/app", flags=PAGE_DATA).details[0][:2], (OK, b"data"), "with one")
 
 
-def exists_without_read(t: Runner) -> None:
+def test_exists_without_read(t: Checks) -> None:
     with t.server({"existsNeedsRead": "false"}) as server, server.client() as c:
         c.must("create", "/closed", b"", zkwire.acl_world(zkwire.WRITE))
         t.eq(c.must("children_page", "/", flags=PAGE_STAT, limit=1).details[0][0], OK, "the Stat")
-
-
-def main() -> None:
-    runner = Runner(*pandotest.arguments(__doc__))
-    with runner.server({**SETTINGS, "ioThreads": 4}) as server:
-        for test in details, refusals, watches, acls, shared_index, plain_ls, roles:
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.run("exists without read", exists_without_read)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

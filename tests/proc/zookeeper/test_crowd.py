@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """A crowd: several I/O threads and a thousand busy connections, while sessions come and go, watches fire and
 every four-letter word is asked for. Meant for the thread sanitizer's build, where a data race between the
 threads of daemon/run is printed and makes the server's exit status non-zero; in any build it catches a
 server that loses, mixes up or stops answering requests under that load (the load generator checks each)."""
 
-import os
 import subprocess
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from command import TOOL  # noqa: E402
+from command import TOOL
+
+pytestmark = [pytest.mark.threads, pytest.mark.no_asan, pytest.mark.alone, pytest.mark.gate(stage="thread")]
 
 WORDS = ("ruok", "srvr", "stat", "mntr", "conf", "cons", "isro", "envi", "wchs", "dump", "wchc", "wchp",
          "dirs", "hash", "crst", "srst", "gtmk", "stmk")
@@ -36,7 +32,8 @@ def ask_words(t, server, stop, answered):
             answered[word] = answered.get(word, 0) + 1
 
 
-def crowd(t):
+def test_crowd(t):
+    """A thousand busy connections, four I/O threads."""
     with t.server({"ioThreads": 4, "tickTime": 1000, "maxSessionTimeout": SESSION_MS,
                    "4lw.commands.whitelist": "*"}) as s:
         stop, answered = threading.Event(), {}
@@ -57,14 +54,3 @@ def crowd(t):
         t.eq(status, 0, "exit status")
         text = s.stderr()
         t.ok("anitizer" not in text, "no sanitizer report in %s" % text[:8000])
-
-
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    runner.run("a thousand busy connections, four I/O threads", crowd)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pando sessions --end: the client is shut out at once, and its session expires after its timeout."""
 
 import contextlib
@@ -7,17 +6,15 @@ import os
 import pathlib
 import signal
 import subprocess
-import sys
 import threading
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from command import PATIENCE, expect, pando  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+import command
+import pandotest
+import zkwire
+from command import PATIENCE, expect, pando
+from ensemble import Ensemble
 
 SUPER = ("--auth", "digest:super:test")
 SETTINGS = {"DigestAuthenticationProvider.superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
@@ -77,7 +74,19 @@ def audit_lines(server, **wanted):
     return pandotest.wait_until(found, "an audit line with %r" % wanted, PATIENCE)
 
 
-def refusals(t, server):
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS, start=False) as server:
+        key = pathlib.Path(server.folder, "audit.key")
+        key.touch(0o600)
+        key.write_text(os.urandom(32).hex(), encoding="ascii")
+        server.settings.update({"audit.enable": "true", "audit.keyFile": str(key),
+                                "audit.dir": os.path.join(server.folder, "audit")})
+        server.start()
+        yield server
+
+
+def test_refusals(t, server):
     with owner(server, "/kept", LONG_MS) as client:
         for login in (), ("--auth", "digest:super:wrong"), ("--auth", "digest:ann:secret"):
             expect(t, pando(server, *login, "sessions", "--end", hex(client.session.id), "--now"), NOT_ALLOWED,
@@ -92,7 +101,7 @@ def refusals(t, server):
     expect(t, pando(server, *SUPER, "sessions", "--now"), USAGE, "--end")
 
 
-def waits_across_a_restart(t, server):
+def test_waits_across_a_restart(t, server):
     with owner(server, "/stuck", LONG_MS) as client:
         session = hex(client.session.id)
         expect(t, end(server, client), 0, "expires after its timeout of 3600 s")
@@ -114,7 +123,7 @@ def waits_across_a_restart(t, server):
          [("admin", None, "127.0.0.1"), ("admin", "now", "127.0.0.1")], "the audit log")
 
 
-def expires_after_its_timeout(t, server):
+def test_expires_after_its_timeout(t, server):
     with pinging(owner(server, "/expires", SHORT_MS)) as client:
         expect(t, end(server, client), 0)
         pandotest.wait_until(lambda: not attaches(server, client) and not exists(server, "/expires"), "the expiry",
@@ -125,7 +134,7 @@ def expires_after_its_timeout(t, server):
     audit_lines(server, operation="delete", znode="/expires", cause="session_terminated")
 
 
-def a_stuck_holder(t, server):
+def test_a_stuck_holder(t, server):
     """Its job is stopped before the next holder's starts."""
     words = [command.TOOL, "--session", "3s", "lock", "/job", "--", "sh", "-c", "echo $$; exec sleep 1000"]
     with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
@@ -138,7 +147,7 @@ def a_stuck_holder(t, server):
     expect(t, pando(server, "why", "/job"), 0, "was terminated")
 
 
-def kazoo_is_told(t, server):
+def test_kazoo_is_told(t, server):
     from kazoo.client import KazooClient  # pylint: disable=import-outside-toplevel
     client, states = KazooClient(server.hosts, timeout=LONG_MS / 1000), []
     client.start(PATIENCE)
@@ -150,7 +159,7 @@ def kazoo_is_told(t, server):
     client.stop()
 
 
-def in_an_ensemble(t):
+def test_in_an_ensemble(t):
     with Ensemble(t.server_class, settings=SETTINGS) as ensemble:
         leader = ensemble.wait_leader()
         first, wiped = ensemble.others(leader)
@@ -169,23 +178,3 @@ def in_an_ensemble(t):
             ensemble.wait_whole()
             t.eq([attaches(member, long) for member in ensemble], [False] * 3, "attaches, also after a resync")
             t.ok(exists(wiped, "/long"), "the other still waits")
-
-
-def main():
-    runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    server = runner.server(SETTINGS, start=False)
-    with server:
-        key = pathlib.Path(server.folder, "audit.key")
-        key.touch(0o600)
-        key.write_text(os.urandom(32).hex(), encoding="ascii")
-        server.settings.update({"audit.enable": "true", "audit.keyFile": str(key),
-                                "audit.dir": os.path.join(server.folder, "audit")})
-        server.start()
-        for test in refusals, waits_across_a_restart, expires_after_its_timeout, a_stuck_holder, kazoo_is_told:
-            runner.run(test.__name__.replace("_", " "), test, server)
-    runner.run("in an ensemble", in_an_ensemble)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,25 +1,27 @@
-#!/usr/bin/env python3
 """Peers that hurt: thousands that say nothing, one that never reads, one that asks a million times, one that lists a
 huge node again and again. Each holds bounded memory, and a bystander gets on meanwhile: what is checked of that is
 that its requests are answered, not how fast."""
 
 import contextlib
-import os
 import re
 import resource
 import signal
 import socket
 import struct
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from pandotest import sanitized  # noqa: E402
+import pandotest
+import zkwire
+from pandotest import sanitized
+from variants import Variant
+
+OPTIONS = {"children": 20000}  # of the huge node
+VARIANTS = [
+    Variant("plain", pytest.mark.no_asan, pytest.mark.alone),
+    Variant("long", pytest.mark.long, children=1000000),
+]
 
 # Nobody's session ends because the machine stood still.
 LONG = 600000
@@ -80,7 +82,7 @@ def room_for(connections):
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def silent_crowd(t):
+def test_silent_crowd(t):
     """Ten thousand that say nothing."""
     with room_for(10000) as wanted, t.server(SETTINGS) as s, Bystander(t, s) as by:
         before = resident(s)
@@ -96,7 +98,7 @@ def silent_crowd(t):
         pandotest.wait_until(lambda: int(metrics(s)["zk_num_alive_connections"]) < 10, "all gone", 300)
 
 
-def all_at_once(t):
+def test_all_at_once(t):
     """Three thousand that ask at the same moment, and some of them leave before they are read.
 
     Catches a server that takes a buffer for each before it serves the first, one that forgets whom it has put off, and,
@@ -125,7 +127,7 @@ def all_at_once(t):
             client.drop()
 
 
-def no_files_left(t):
+def test_no_files_left(t):
     """More connections than there may be open files: the log still gets its next segments, and the server lives."""
     with t.server(dict(SETTINGS, logSegmentBytes=2 * MIB), start=False) as s:
         s.command = lambda: ["sh", "-c", 'ulimit -n 100 && exec "$@"', "sh"] + type(s).command(s)
@@ -140,7 +142,7 @@ def no_files_left(t):
                 sock.close()
 
 
-def half_frames(t):
+def test_half_frames(t):
     """Frames that never end, a byte at a time: what all of them hold together is bounded."""
     limit = 64 * MIB
     with t.server(dict(SETTINGS, maxClientBytes=limit, maxReplyBytes=16 * MIB)) as s, Bystander(t, s) as by:
@@ -171,7 +173,7 @@ def half_frames(t):
             client.drop()
 
 
-def never_reads(t):
+def test_never_reads(t):
     """One that asks for a gigabyte and does not read; when it does at last, all of it is there."""
     with t.server(SETTINGS) as s, Bystander(t, s) as by, s.client(timeout=LONG) as c:
         c.must("create", "/big", b"x" * 1000000)
@@ -184,7 +186,7 @@ def never_reads(t):
             t.eq(len(c.recv().value[0]), 1000000, "a reply that had to wait")
 
 
-def million_requests(t):
+def test_million_requests(t):
     """One that pipelines a million requests, and reads when it has sent them all."""
     with t.server(SETTINGS) as s, Bystander(t, s) as by, s.client(timeout=LONG) as c:
         count = 50000 if sanitized(s.path) else 1000000
@@ -203,7 +205,7 @@ def million_requests(t):
         t.eq(got, count * 20, "an answer to each of them")
 
 
-def lists_a_huge_node(t):
+def test_lists_a_huge_node(t):
     """Several that list a node of very many children all the time."""
     with t.server(SETTINGS) as s, Bystander(t, s) as by, s.client(timeout=LONG) as c:
         c.must("create", "/huge")
@@ -232,7 +234,7 @@ def lists_a_huge_node(t):
         t.eq(sizes, {16 + 4 + count * 11}, "every listing was whole")
 
 
-def watches_everything(t):
+def test_watches_everything(t):
     """Two hundred that watch everything, and a node whose name is a megabyte: each of them is told that name."""
     limit = 64 * MIB
     with t.server(dict(SETTINGS, maxClientBytes=limit, maxReplyBytes=16 * MIB)) as s, s.client(timeout=LONG) as c:
@@ -254,7 +256,7 @@ def watches_everything(t):
         t.ok(told > 0, "who reads is told")
 
 
-def session_flood(t):
+def test_session_flood(t):
     """One that makes sessions and forgets them."""
     with t.server(dict(SETTINGS, maxSessions=50)) as s, s.client(timeout=LONG) as c:
         kept = []
@@ -274,7 +276,7 @@ def session_flood(t):
         pandotest.wait_until(lambda: not refused(), "room for another one", 300)
 
 
-def leaves_holes(t):
+def test_leaves_holes(t):
     """One that makes many nodes and deletes most of them.
 
     The machine gets back what they held, though nodes that stay stand between them."""
@@ -302,14 +304,13 @@ class ServerOnV6(pandotest.Pandod):
         return "[::1]:%d" % self.port
 
 
-def ipv6(t):
+def test_ipv6(t):
     """Served on ::1, its clients have an address there: in cons, for maxClientCnxns, and in access control lists."""
     try:
         with socket.socket(socket.AF_INET6) as sock:
             sock.bind(("::1", 0))
     except OSError:
-        print("# this machine has no ::1")
-        return
+        t.skip("this machine has no ::1")
     with ServerOnV6(dict(SETTINGS, clientPortAddress="::1", maxClientCnxns=3, **{"4lw.commands.whitelist": "*"})) as s:
         with s.client() as c:
             t.ok("/[::1]:%d[1]" % c.sock.getsockname()[1] in s.word("cons"), "its address in cons: %s" % s.word("cons"))
@@ -321,7 +322,7 @@ def ipv6(t):
             third.drop()
 
 
-def reasons(t):
+def test_reasons(t):
     """What ends a connection stands in the log, and in a counter."""
     cases = (
         (zkwire.i32(-1), "jute.maxbuffer", "zk_pando_frames_refused"),
@@ -346,21 +347,3 @@ def reasons(t):
         c.send_frame(b"GET / HTTP/1.1")
         t.ok(c.silent_end(), "no handshake: closed")
         t.ok(s.output.wait_line(lambda line: "not a handshake" in line, zkwire.PATIENCE), "and said so")
-
-
-TESTS = (silent_crowd, all_at_once, no_files_left, half_frames, never_reads, million_requests, lists_a_huge_node,
-         watches_everything, session_flood, leaves_holes, ipv6, reasons)
-
-
-def main():
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--children", type=int, default=20000,
-                                                    help="of the huge node (default: 20000)"))
-    runner = pandotest.Runner(options, server_class)
-    for test in TESTS:
-        runner.run(test.__doc__.splitlines()[0].rstrip(".:"), test)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

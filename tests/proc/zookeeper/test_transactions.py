@@ -1,30 +1,29 @@
-#!/usr/bin/env python3
 """Transactions through the pando command, under roles, and at the server's limits."""
 
 import contextlib
-import os
 import signal
-import sys
 from typing import Any
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+import pytest
 
-import pandotest  # noqa: E402
-from behaviour.limits import SYSTEMERROR  # noqa: E402
-from behaviour.once import Once, results  # noqa: E402
-from behaviour.transactions import create_all, run  # noqa: E402
-from command import Tool  # noqa: E402
-from roles import ANN, ROOT, SETTINGS, confine_ann, run_as  # noqa: E402
-from zkwire import (BADARGUMENTS, EPHEMERAL, NOAUTH, NONODE, OK, Closed,  # noqa: E402
-                    Malformed)
+from behaviour.limits import SYSTEMERROR
+from behaviour.once import Once, results
+from behaviour.transactions import create_all, run
+from command import Tool
+from roles import ANN, ROOT, SETTINGS, confine_ann, run_as
+from zkwire import BADARGUMENTS, EPHEMERAL, NOAUTH, NONODE, OK, Closed, Malformed
 
 NODE_BYTES = 1000000
 PATIENT_MS = 40000
 
 
-def create_and_delete(t: Any, server: Any) -> None:
+@pytest.fixture(scope="module")
+def server(t):
+    with t.server(SETTINGS) as server:
+        yield server
+
+
+def test_create_and_delete(t: Any, server: Any) -> None:
     tool = Tool(t, server)
     tool.must("create", "-p", "/a/b/c", "x")
     t.eq(tool.json("stat", "/a")["czxid"], tool.json("stat", "/a/b/c")["czxid"], "one transaction")
@@ -49,7 +48,7 @@ def create_and_delete(t: Any, server: Any) -> None:
     tool.fails(3, "no such node", "delete", "-r", "/wide")
 
 
-def multi(t: Any, server: Any) -> None:
+def test_multi(t: Any, server: Any) -> None:
     tool = Tool(t, server)
     claim = b"if absent /m/owner\nthen\ncreate -p /m/owner ann\nelse\nget /m/owner\nls /m\nget /none\n"
     t.eq(tool.must("multi", data=claim), "then\ncreate /m/owner\n", "the first time")
@@ -81,7 +80,7 @@ def multi(t: Any, server: Any) -> None:
     t.eq(tool.must("multi", data=b"delete -r /m\ncheck --absent /m\n"), "delete /m\ncheck /m\n", "no conditions")
 
 
-def roles(t: Any, server: Any) -> None:
+def test_roles(t: Any, server: Any) -> None:
     confine_ann(t, server.hosts)
     with server.client() as ann, server.client() as root:
         for client, login in (ann, ANN), (root, ROOT):
@@ -103,7 +102,7 @@ def roles(t: Any, server: Any) -> None:
         t.eq(c.err("create_parents", "/t/app/deep/x"), NOAUTH, "a missing parent above the prefix")
 
 
-def large_answers(t: Any) -> None:
+def test_large_answers(t: Any) -> None:
     """A write that was applied is answered, even above maxReplyBytes: its client would send it again for ever."""
     with t.server({"maxReplyBytes": 2 << 20, "maxUnreadBytes": 4096}) as server, Once(server.address) as c:
         c.must("create", "/big", bytes(NODE_BYTES))
@@ -121,7 +120,7 @@ def large_answers(t: Any) -> None:
             t.eq([plain.recv().err for _ in range(12)], [OK] * 12, "pipelined")
 
 
-def memory(t: Any) -> None:
+def test_memory(t: Any) -> None:
     """Answers are kept for retries, so small requests that arrive together could take far more than the budget."""
     with t.server({"memoryBudgetBytes": 128 << 20}) as server, contextlib.ExitStack() as stack:
         plain = stack.enter_context(server.client(timeout=PATIENT_MS))
@@ -139,18 +138,3 @@ def memory(t: Any) -> None:
         t.ok(SYSTEMERROR in outcomes, "the last are refused")
         t.eq([plain.err("multi", [("if", [], 1), ("children", "/")]), plain.err("remove_recursive", "/tree")],
              [SYSTEMERROR, OK], "a listing needs room, and a recursive delete none")
-
-
-def main() -> None:
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    with runner.server(SETTINGS) as server:
-        for test in create_and_delete, multi, roles:
-            runner.run(test.__name__, test, server)
-    for alone in large_answers, memory:
-        runner.run(alone.__name__, alone)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()

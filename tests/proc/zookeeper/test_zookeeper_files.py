@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """pandod --import-zookeeper, --check-zookeeper and --export-zookeeper on files that the test writes itself: what a real
 ZooKeeper leaves only by bad luck, and damage."""
 
@@ -9,24 +8,21 @@ import pathlib
 import random
 import re
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 from unittest import mock
 
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+import pytest
 
-import command  # noqa: E402
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import zkfiles  # noqa: E402
-from command import TOOL  # noqa: E402
-from pandotest import wait_until  # noqa: E402
-from zkfiles import CONTAINER, TTL, History, differences, read_tree  # noqa: E402
-from zkwire import (ALL, EPHEMERAL, NOAUTH, NONODE, OPEN_ACL, OPS, READ, SEQUENTIAL, acl_list, buf, i32,  # noqa: E402
-                    text)
+import command
+import ensemble
+import pandotest
+import zkfiles
+from command import TOOL
+from pandotest import wait_until
+from zkfiles import CONTAINER, TTL, History, differences, read_tree
+from zkwire import ALL, EPHEMERAL, NOAUTH, NONODE, OPEN_ACL, OPS, READ, SEQUENTIAL, acl_list, buf, i32, text
 
 SESSION = 0x0100000012340000
 YEAR = 365 * 86400 * 1000
@@ -109,7 +105,24 @@ def random_write(h, rng, top):
         h.commit(h.set(path, b"%d" % h.zxid) if rng.random() < 0.6 else h.set_acl(path, acl))
 
 
-def fuzzy_snapshots(t, p):
+@pytest.fixture
+def directory():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
+        yield directory
+
+
+@pytest.fixture
+def p(t, directory):
+    return Place(t, directory)
+
+
+@pytest.fixture
+def place(t, directory):
+    return Place(t, directory)
+
+
+def test_fuzzy_snapshots(t, p):
+    """Snapshots taken under writes converge."""
     rng, h, roots = random.Random(1), History(), ["/t%d" % number for number in range(4)]
     for number, top in enumerate(roots, 1):
         h.open(number)
@@ -129,7 +142,8 @@ def fuzzy_snapshots(t, p):
     p.same_tree(h, p.source(snapshot, h.log()))
 
 
-def compression(t, p):
+def test_compression(t, p):
+    """gzip and Snappy."""
     h, _ = small()
     h.commit(h.create("/large", random.Random(1).randbytes(300000)))
     name, content = h.snapshot()
@@ -141,20 +155,8 @@ def compression(t, p):
         p.refuses(r"snapshot\.\w+\%s: offset \d+" % suffix, (name + suffix, damaged), h.log())
 
 
-def over_limits(t, p):
-    h, empty = small()
-    h.commit(h.create("/many", acl=OPEN_ACL + [(ALL, "digest", f"user{i}:hash") for i in range(256)]))
-    h.commit(h.create("/long", acl=OPEN_ACL + [(ALL, "digest", "u" * 140000 + ":hash")]))
-    h.commit(h.create("/zookeeper/quota/a", bytes(5000)))
-    said = p.check(empty, h.log())
-    for note in ('too many entries in an ACL (limit 256): 1 nodes, such as "/many"',
-                 'too many bytes in an ACL (limit 131072): 1 nodes, such as "/long"',
-                 '(limit 4096): 1 nodes, such as "/zookeeper/quota/a"'):
-        t.ok(note in said, said)
-    p.same_tree(h, p.source(empty, h.log()))
-
-
-def trailers(t, p):
+def test_trailers(t, p):
+    """Every release's end of a snapshot."""
     h, _ = small(digests=False)
     name, bare = h.snapshot()
     zxid = h.zxid.to_bytes(8, "big")
@@ -169,7 +171,8 @@ def trailers(t, p):
     p.refuses("unknown data after", (name, zkfiles.sealed(with_digest + zxid) + b"more"), h.log())
 
 
-def digests(t, p):
+def test_digests(t, p):
+    """The newest digest decides."""
     h, empty = small()
     h.change("/a", data=b"what the leader has")
     h.commit(h.create("/b"))
@@ -189,8 +192,10 @@ def digests(t, p):
         t.ok("digest as of" in p.check(empty, h.log()), "a JVM whose charset is " + charset)
 
 
-def digests_after_a_write_to_the_root(t, p):
-    """ZooKeeper then logs digests that its own tree does not have."""
+def test_digests_after_a_write_to_the_root(t, p):
+    """A write to the root excuses later digests only.
+
+    ZooKeeper then logs digests that its own tree does not have."""
     def mispredict(h, *ops):
         with mock.patch.object(h, "digest", return_value=1):
             h.commit(*ops)
@@ -219,7 +224,8 @@ def digests_after_a_write_to_the_root(t, p):
     p.refuses("digest at zxid %#x" % h.zxid, own, h.log())
 
 
-def transactions(t, p):
+def test_transactions(t, p):
+    """Every kind of transaction."""
     h, empty = small()
     refused = (OPS["create"], text("/never") + buf(b"") + acl_list(OPEN_ACL) + b"\0" + i32(9))
     h.commit(refused, (-1, i32(NONODE)), (-1, i32(-2)))
@@ -242,7 +248,8 @@ def transactions(t, p):
     p.refuses(r"offset \d+: cannot decode transaction %#x of type 77" % h.zxid, empty, h.log())
 
 
-def owners(t, p):
+def test_owners(t, p):
+    """Containers, TTLs and sessions share one field."""
     h, _ = small()
     like_a_ttl, like_an_old_ttl, ended = TTL + 5, CONTAINER + 5, 0x0200000000000001
     for session in (like_a_ttl, like_an_old_ttl, ended):
@@ -263,7 +270,8 @@ def owners(t, p):
             t.eq(c.must("exists", "/of-ff00000000000005").owner, like_a_ttl, "a session of server 255")
 
 
-def sessions(t, p):
+def test_sessions(t, p):
+    """Sessions go on, and no number comes twice."""
     h, empty = small()
     next_in_pando = (h.zxid >> 32) + 1 << 32 | 2  # what server 0 would call its first session
     h.open(next_in_pando)
@@ -285,7 +293,8 @@ def sessions(t, p):
     t.ok("start above 0xabcdf000000000" in said, said)
 
 
-def acls(t, p):
+def test_acls(t, p):
+    """ACLs of any scheme are kept and fail closed."""
     h, empty = small()
     closed = [("sasl", "alice"), ("x509", "CN=alice"), ("custom\x1b", "anyone"), ("world", "nobody"), ("auth", ""),
               ("ip", "not an address"), ("super", ""), ("skipacl", ""), ("role", "admin"), ("digest", "")]
@@ -307,7 +316,22 @@ def acls(t, p):
     p.refuses("role policy", empty, h.log())
 
 
-def closed_parents(t, p):
+def test_over_limits(t, p):
+    """What is over a limit is kept and reported."""
+    h, empty = small()
+    h.commit(h.create("/many", acl=OPEN_ACL + [(ALL, "digest", f"user{i}:hash") for i in range(256)]))
+    h.commit(h.create("/long", acl=OPEN_ACL + [(ALL, "digest", "u" * 140000 + ":hash")]))
+    h.commit(h.create("/zookeeper/quota/a", bytes(5000)))
+    said = p.check(empty, h.log())
+    for note in ('too many entries in an ACL (limit 256): 1 nodes, such as "/many"',
+                 'too many bytes in an ACL (limit 131072): 1 nodes, such as "/long"',
+                 '(limit 4096): 1 nodes, such as "/zookeeper/quota/a"'):
+        t.ok(note in said, said)
+    p.same_tree(h, p.source(empty, h.log()))
+
+
+def test_closed_parents(t, p):
+    """Closed parents of more open nodes are named."""
     h, empty = small()
     admin = [(ALL, "ip", "10.0.0.1")]
     h.commit(h.create("/apps", acl=admin), h.create("/apps/own", acl=admin))
@@ -319,7 +343,8 @@ def closed_parents(t, p):
     t.ok("is closed" not in said, said)
 
 
-def quotas(t, p):
+def test_quotas(t, p):
+    """Quotas are in force."""
     h, empty = small()
     h.commit(h.create("/zookeeper/quota/a"), h.create("/zookeeper/quota/a/zookeeper_limits", b"countHardLimit=3"),
              h.create("/zookeeper/quota/a/zookeeper_stats", b"count=0,bytes=0"))
@@ -340,7 +365,8 @@ def quotas(t, p):
     t.ok("hard limit" not in p.check(empty, h.log()), "a soft one")
 
 
-def torn_tails(t, p):
+def test_torn_tails(t, p):
+    """A torn last record is dropped."""
     h, empty = small()
     name, log = h.log()
     whole, last = log[:-300], h.records[h.zxid]
@@ -353,7 +379,8 @@ def torn_tails(t, p):
     p.same_tree(h, p.source(empty, (name, whole[:-9]), h.log(h.zxid), ("log.%x" % (h.zxid + 1), b"")))
 
 
-def damage(t, p):
+def test_damage(t, p):
+    """Damage is refused with file and offset."""
     h, empty = small()
     name, log = h.log()
     second = len(zkfiles.LOG_HEADER) + len(h.records[(1 << 32) + 1])
@@ -375,7 +402,8 @@ def damage(t, p):
     p.refuses("currentEpoch: offset 0", empty, h.log(), ("currentEpoch", b"one"))
 
 
-def unfinished_snapshots(t, p):
+def test_unfinished_snapshots(t, p):
+    """An unfinished snapshot is skipped if the logs cover it."""
     h, empty = small()
     name, content = h.snapshot()
     h.commit(h.create("/later"))
@@ -386,7 +414,27 @@ def unfinished_snapshots(t, p):
     p.refuses(name + ": offset .* do not contain its transaction", empty, (name, content[:200]), h.log(last=h.zxid - 2))
 
 
-def gaps(t, p):
+def test_too_large(t, place):
+    """What does not fit in memory is refused."""
+    history = History(digests=False)
+    empty = history.snapshot()
+    for i in range(20):
+        history.commit(history.create("/n%d" % i, bytes(1000000)))
+    for files in ([history.snapshot(), history.log(history.zxid)], [empty, history.log()]):
+        data, source = place.new(), place.source(*files)
+        words = "--data", data, "--import-zookeeper", source, "--set"
+        place.fails(r"offset \d+: the data does not fit in memory", *words, "memoryBudgetBytes=16m")
+        t.eq(os.listdir(data), ["lock"], "nothing is imported")
+        place.succeeds(*words, "memoryBudgetBytes=64m")
+    if not pandotest.sanitized(pandotest.Pandod.path):
+        for words in (["--data", place.new(), "--import-zookeeper", source], ["--check-zookeeper", source],
+                      ["--data", data, "--export-zookeeper", place.new()]):
+            said = zkfiles.pandod("prlimit", "--data=20000000", pandotest.Pandod.path, *words)
+            t.eq((said.returncode, "memory" in said.stderr), (1, True), "%s with 20 MB: %s" % (words[-2], said.stderr))
+
+
+def test_gaps(t, p):
+    """Gaps are refused."""
     for with_digests in (True, False):
         h, empty = small(with_digests)
         end = h.zxid
@@ -410,7 +458,8 @@ def gaps(t, p):
               fuzzy, h.log(last=before))
 
 
-def directories(t, p):
+def test_directories(t, p):
+    """Directories and options."""
     h, empty = small()
     snapshots, logs = p.source(empty), p.source(h.log())
     p.fails("--zookeeper-log-dir", "--check-zookeeper", snapshots)
@@ -433,7 +482,8 @@ def directories(t, p):
     p.fails("cannot be combined", "--check-data", logs, "--export-zookeeper", logs)
 
 
-def ranking(t, p):
+def test_ranking(t, p):
+    """The newest member is the one that ZooKeeper would elect."""
     h, empty = small()
     behind = p.source(empty, h.log(last=h.zxid - 2), ("currentEpoch", b"1"))
     deposed = p.source(empty, h.log(), ("currentEpoch", b"1"))  # with a tail that was never committed
@@ -443,7 +493,8 @@ def ranking(t, p):
         t.eq(said.splitlines()[-1], "newest: %s" % newest, "the newest")
 
 
-def round_trip(t, p):
+def test_round_trip(t, p):
+    """An export imports as the same tree."""
     h, empty = small()
     h.commit(h.create("/box", owner=CONTAINER), h.create("/box/in", acl=[(ALL, "custom", "x")]))
     out = p.new()
@@ -464,7 +515,8 @@ def round_trip(t, p):
         t.ok("carry no digest" in server.said and "1 containers, 1 with a TTL" in server.said, server.said)
 
 
-def lost_in_an_export(t, p):
+def test_lost_in_an_export(t, p):
+    """An export leaves the role policy out."""
     out = p.new()
     with t.server(zkfiles.SETTINGS) as server:
         env = {**os.environ, "PANDO_SERVERS": server.hosts, "PANDO_AUTH": "digest:" + zkfiles.SUPER.decode()}
@@ -482,7 +534,8 @@ def lost_in_an_export(t, p):
         t.ok("/zookeeper/access" not in read_tree(server), "and the policy is left out")
 
 
-def still_running(t, p):
+def test_still_running(t, p):
+    """A ZooKeeper that is still writing is noticed."""
     h, empty = small()
     h.commit(h.create("/slow-to-read", bytes(10000000)))
     log = h.log()
@@ -502,40 +555,10 @@ def still_running(t, p):
         toucher.join()
 
 
-def several_imports(t, p):
-    """Each of two imports is joined by one of five members, and then one of them by another."""
-    h, empty = small()
-    h.open(9, timeout=1)
-    h.commit(h.create("/short", owner=9), session=9)
-    source = p.source(empty, h.log())
-    with ensemble.Ensemble(t.server_class, 5, {**zkfiles.SETTINGS, "db.autocreate": "false"}, start=False) as e:
-        def joined(member):
-            return os.path.exists(os.path.join(member.data, "log"))
+def test_only_the_importer_leads(t, p):
+    """Only the importer leads before a majority has the tree.
 
-        for first, second in ((e[4], e[5]), (e[1], e[2])):
-            p.succeeds("--data", first.data, "--import-zookeeper", source)
-            first.start()
-            second.start()
-            wait_until(lambda member=second: joined(member), "a member to join")
-            wait_until(lambda member=first: "a majority of the members" in member.words("diag"), "the reason")
-            t.ok(not first.probe() and not second.probe(), "two of five do not serve")
-            if first is e[4]:
-                first.kill9()
-                second.kill9()
-                t.ok(", 2 sessions" in p.succeeds("--data", first.data, "--export-zookeeper", p.new()), "none expired")
-        e[3].start()
-        wait_until(lambda: all(e[number].probe() for number in (1, 2, 3)), "three of five to serve")
-        marker = os.path.join(e[1].data, "state.unconfirmed")
-        wait_until(lambda: not os.path.exists(marker), "the marker to go")
-        e[4].start()
-        wait_until(lambda: "different ensembles" in e[4].output.text(), "the other import to be refused")
-        t.ok(not e[4].probe(), "and it does not serve")
-        with e[3].client(session=SESSION, password=zkfiles.password(SESSION)) as c:
-            t.eq(c.must("exists", "/a/own").owner, SESSION, "a member that was filled has the session")
-
-
-def only_the_importer_leads(t, p):
-    """Member 3 joins and stalls, so two of five have the tree. Member 2 cannot know that, and must not take over."""
+    Member 3 joins and stalls, so two of five have the tree. Member 2 cannot know that, and must not take over."""
     h, empty = small()
     settings = {**zkfiles.SETTINGS, "db.autocreate": "false", **ensemble.QUICK_ELECTIONS}
     with ensemble.Ensemble(t.server_class, 5, settings, start=False) as e:
@@ -558,8 +581,10 @@ def only_the_importer_leads(t, p):
         wait_until(lambda: all(e[number].probe() for number in (1, 2, 3)), "three of five to serve")
 
 
-def no_election_without_the_importer(t, p):
-    """Member 4 joins and stalls, so three of seven have the tree. With votes, 2 and 3 would be a quorum of those."""
+def test_no_election_without_the_importer(t, p):
+    """The others elect nobody before a majority has the tree.
+
+    Member 4 joins and stalls, so three of seven have the tree. With votes, 2 and 3 would be a quorum of those."""
     def modes():
         return {e[2].mode(), e[3].mode()}
 
@@ -595,57 +620,35 @@ def no_election_without_the_importer(t, p):
         wait_until(lambda: all(e[number].probe() for number in (1, 2, 3, 4)), "four of seven to serve")
 
 
-def too_large(t, place):
-    history = History(digests=False)
-    empty = history.snapshot()
-    for i in range(20):
-        history.commit(history.create("/n%d" % i, bytes(1000000)))
-    for files in ([history.snapshot(), history.log(history.zxid)], [empty, history.log()]):
-        data, source = place.new(), place.source(*files)
-        words = "--data", data, "--import-zookeeper", source, "--set"
-        place.fails(r"offset \d+: the data does not fit in memory", *words, "memoryBudgetBytes=16m")
-        t.eq(os.listdir(data), ["lock"], "nothing is imported")
-        place.succeeds(*words, "memoryBudgetBytes=64m")
-    if not pandotest.sanitized(pandotest.Pandod.path):
-        for words in (["--data", place.new(), "--import-zookeeper", source], ["--check-zookeeper", source],
-                      ["--data", data, "--export-zookeeper", place.new()]):
-            said = zkfiles.pandod("prlimit", "--data=20000000", pandotest.Pandod.path, *words)
-            t.eq((said.returncode, "memory" in said.stderr), (1, True), "%s with 20 MB: %s" % (words[-2], said.stderr))
+def test_several_imports(t, p):
+    """Of several imports only the one with a majority serves.
 
+    Each of two imports is joined by one of five members, and then one of them by another."""
+    h, empty = small()
+    h.open(9, timeout=1)
+    h.commit(h.create("/short", owner=9), session=9)
+    source = p.source(empty, h.log())
+    with ensemble.Ensemble(t.server_class, 5, {**zkfiles.SETTINGS, "db.autocreate": "false"}, start=False) as e:
+        def joined(member):
+            return os.path.exists(os.path.join(member.data, "log"))
 
-def main():
-    options, server_class = pandotest.arguments(__doc__)
-    runner = pandotest.Runner(options, server_class)
-    for name, case in (
-            ("snapshots taken under writes converge", fuzzy_snapshots),
-            ("gzip and Snappy", compression),
-            ("every release's end of a snapshot", trailers),
-            ("the newest digest decides", digests),
-            ("a write to the root excuses later digests only", digests_after_a_write_to_the_root),
-            ("every kind of transaction", transactions),
-            ("containers, TTLs and sessions share one field", owners),
-            ("sessions go on, and no number comes twice", sessions),
-            ("ACLs of any scheme are kept and fail closed", acls),
-            ("what is over a limit is kept and reported", over_limits),
-            ("closed parents of more open nodes are named", closed_parents),
-            ("quotas are in force", quotas),
-            ("a torn last record is dropped", torn_tails),
-            ("damage is refused with file and offset", damage),
-            ("an unfinished snapshot is skipped if the logs cover it", unfinished_snapshots),
-            ("what does not fit in memory is refused", too_large),
-            ("gaps are refused", gaps),
-            ("directories and options", directories),
-            ("the newest member is the one that ZooKeeper would elect", ranking),
-            ("an export imports as the same tree", round_trip),
-            ("an export leaves the role policy out", lost_in_an_export),
-            ("a ZooKeeper that is still writing is noticed", still_running),
-            ("only the importer leads before a majority has the tree", only_the_importer_leads),
-            ("the others elect nobody before a majority has the tree", no_election_without_the_importer),
-            ("of several imports only the one with a majority serves", several_imports)):
-        with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
-            runner.run(name, case, Place(runner, directory))
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+        for first, second in ((e[4], e[5]), (e[1], e[2])):
+            p.succeeds("--data", first.data, "--import-zookeeper", source)
+            first.start()
+            second.start()
+            wait_until(lambda member=second: joined(member), "a member to join")
+            wait_until(lambda member=first: "a majority of the members" in member.words("diag"), "the reason")
+            t.ok(not first.probe() and not second.probe(), "two of five do not serve")
+            if first is e[4]:
+                first.kill9()
+                second.kill9()
+                t.ok(", 2 sessions" in p.succeeds("--data", first.data, "--export-zookeeper", p.new()), "none expired")
+        e[3].start()
+        wait_until(lambda: all(e[number].probe() for number in (1, 2, 3)), "three of five to serve")
+        marker = os.path.join(e[1].data, "state.unconfirmed")
+        wait_until(lambda: not os.path.exists(marker), "the marker to go")
+        e[4].start()
+        wait_until(lambda: "different ensembles" in e[4].output.text(), "the other import to be refused")
+        t.ok(not e[4].probe(), "and it does not serve")
+        with e[3].client(session=SESSION, password=zkfiles.password(SESSION)) as c:
+            t.eq(c.must("exists", "/a/own").owner, SESSION, "a member that was filled has the session")

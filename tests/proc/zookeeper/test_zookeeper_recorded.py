@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """pandod --import-zookeeper on data directories that real ZooKeepers wrote.
 
 Each archive in zookeeper/ holds the directories of servers that were killed under random writes, with a snapshot
 every few hundred of them, and expected.json: the tree and the sessions as ZooKeeper served them. To add one:
 
-    PANDO_ZOOKEEPER_JARS=DIR test_zookeeper_recorded.py --record NAME [--members 3] [--set KEY=VALUE]...
+    PANDO_ZOOKEEPER_JARS=DIR pytest test_zookeeper_recorded.py --record NAME [--set members=3]
 """
 
 import contextlib
@@ -14,19 +13,21 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import tarfile
 import tempfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parents[1] / "lib/python")]
+import pytest
 
-import ensemble  # noqa: E402
-import pandotest  # noqa: E402
-import zk_sequence  # noqa: E402
-import zkfiles  # noqa: E402
-from zkwire import ALL, EPHEMERAL, SEQUENTIAL, Stat  # noqa: E402
+import ensemble
+import pandotest
+import zk_sequence
+import zkfiles
+from zkwire import ALL, EPHEMERAL, SEQUENTIAL, Stat
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+# For --record, which runs ZooKeeper and writes an archive.
+OPTIONS = {"settings": {}, "members": 1, "rounds": 5, "seed": 1}
 
 ARCHIVES = HERE / "recorded"
 TIMEOUT = 3600000
@@ -97,7 +98,7 @@ def record(options):
     settings = {**zkfiles.SETTINGS, "tickTime": 2000, "initLimit": 10, "snapCount": 600, "preAllocSize": 16,
                 "reconfigEnabled": "true",
                 "authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
-                **dict(pair.split("=", 1) for pair in options.set)}
+                **options.settings}
     with contextlib.ExitStack() as stack:
         if options.members == 1:
             servers = [stack.enter_context(pandotest.ZooKeeper(settings))]
@@ -162,7 +163,9 @@ def check_sessions(t, server, expected):
         t.eq(c.must("create", "/d/next-", flags=SEQUENTIAL), "/d/next-%010d" % created, "the sequence goes on")
 
 
-def imports(t, archive):
+@pytest.mark.when(is_recording=False)
+@pytest.mark.parametrize("archive", sorted(ARCHIVES.glob("*.tar.xz")), ids=lambda archive: archive.name)
+def test_imports(t, archive):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as name, t.server(zkfiles.SETTINGS, start=False) as server:
         with tarfile.open(archive) as files:
             files.extractall(name)
@@ -184,23 +187,6 @@ def imports(t, archive):
             os.remove(snapshots[count - 1])
 
 
-def main():
-    def more(parser):
-        parser.add_argument("--record", metavar="NAME", help="run ZooKeeper, and write an archive")
-        parser.add_argument("--members", type=int, default=1)
-        parser.add_argument("--rounds", type=int, default=5)
-        parser.add_argument("--seed", type=int, default=1)
-        parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE")
-
-    options, server_class = pandotest.arguments(__doc__, more)
-    if options.record:
-        record(options)
-        return
-    runner = pandotest.Runner(options, server_class)
-    for archive in sorted(ARCHIVES.glob("*.tar.xz")):
-        runner.run(archive.name, imports, archive)
-    runner.finish()
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.when(is_recording=True)
+def test_record(t):
+    t.checked(record, t.options)

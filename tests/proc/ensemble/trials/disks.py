@@ -5,10 +5,11 @@ import os
 import subprocess
 import tempfile
 
-from trials import rule
+import built
 from command import TOOL
 from pandotest import wait_until
 from roaming import SYSTEMERROR, Load, Roamer
+from trials import rule
 from zkwire import OK
 
 MIB = 1 << 20
@@ -102,8 +103,6 @@ def two_full(t):
 @rule("disks: syncs longer than an election neither keep an ensemble from a new leader nor cost it one", own=True)
 def all_slow(t):
     t.only_pandod()
-    if not t.options.module:
-        t.skip("it needs --module")
     with tempfile.TemporaryDirectory(prefix="pando-test-") as away:
         control = os.path.join(away, "control")
 
@@ -113,7 +112,7 @@ def all_slow(t):
             os.rename(control + ".new", control)
             wait_until(lambda: all(server.metric("zk_max_fsynctime") >= ms for server in e.running()),
                        "syncs of %d ms" % ms)
-        before = ["env", "LD_PRELOAD=" + os.path.abspath(t.options.module), "PANDO_FAULTS=" + control,
+        before = ["env", "LD_PRELOAD=" + built.FAULTY_DISK, "PANDO_FAULTS=" + control,
                   "ASAN_OPTIONS=%s:verify_asan_link_order=0" % os.environ.get("ASAN_OPTIONS", "")]
         with t.ensemble({"electionTimeoutMs": 300}, before=before) as e:
             with Load(e, clients=2, patience=15.0) as load:
@@ -137,11 +136,9 @@ def all_slow(t):
 @rule("disks: floods at the followers do not starve the clients of a leader that is above maxPendingBytes", own=True)
 def leaders_clients(t):
     t.only_pandod()
-    if not t.options.module:
-        t.skip("it needs --module")
     with tempfile.TemporaryDirectory(prefix="pando-test-") as away, contextlib.ExitStack() as stack:
         control = os.path.join(away, "control")
-        before = ["env", "LD_PRELOAD=" + os.path.abspath(t.options.module), "PANDO_FAULTS=" + control,
+        before = ["env", "LD_PRELOAD=" + built.FAULTY_DISK, "PANDO_FAULTS=" + control,
                   "ASAN_OPTIONS=%s:verify_asan_link_order=0" % os.environ.get("ASAN_OPTIONS", "")]
         e = stack.enter_context(t.ensemble({"logSegmentBytes": "16m"}, before=before, start=False))
         leader = e[1]

@@ -45,7 +45,7 @@ def blow(e, dice):
 def storm(t, e):
     seed = t.options.seed or time.time_ns() % 1000000
     dice = random.Random(seed)
-    print("# --seed %d" % seed, flush=True)
+    print("# --set seed=%d" % seed, flush=True)
     with Load(e, clients=8) as load:
         for _ in range(t.rounds):
             told = []

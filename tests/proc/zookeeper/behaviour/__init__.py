@@ -1,6 +1,6 @@
 """What clients of ZooKeeper rely on, as checks on a bare socket: one file per chapter.
 
-A test is a function (t, s): the runner and a server that it shares with the others; it is
+A test is a function (t, s): the checks and a server that it shares with the others; it is
 registered with `@rule("...")` under the name of the rule it checks.
 """
 
@@ -11,7 +11,7 @@ _numbers = itertools.count(1)
 
 
 def rule(name, own_server=False):
-    """Registers a test. With own_server it is called with the runner only and starts its servers
+    """Registers a test. With own_server it is called with the checks only and starts its servers
     itself."""
     def register(function):
         RULES.append((name, function, own_server))

@@ -6,9 +6,35 @@ import zkwire
 from behaviour import area, rule
 from behaviour.once import Once, if_pando
 from behaviour.quotas import ENFORCED, set_quota, stats
-from zkwire import (ADMIN, ALL, BADARGUMENTS, BADVERSION, CHILD, CONTAINER, CREATE, CREATED, DELETE, DELETED, EPHEMERAL,
-                    INVALIDACL, MARSHALLING, NOAUTH, NOCHILDRENFOREPHEMERALS, NODEEXISTS, NONODE, NOTEMPTY, OK, OPS,
-                    OVERLIMIT, QUOTAEXCEEDED, READ, RUNTIMEINCONSISTENCY, SEQUENTIAL, UNIMPLEMENTED, acl_world)
+from zkwire import (
+    ADMIN,
+    ALL,
+    BADARGUMENTS,
+    BADVERSION,
+    CHILD,
+    CONTAINER,
+    CREATE,
+    CREATED,
+    DELETE,
+    DELETED,
+    EPHEMERAL,
+    INVALIDACL,
+    MARSHALLING,
+    NOAUTH,
+    NOCHILDRENFOREPHEMERALS,
+    NODEEXISTS,
+    NONODE,
+    NOTEMPTY,
+    OK,
+    OPS,
+    OVERLIMIT,
+    QUOTAEXCEEDED,
+    READ,
+    RUNTIMEINCONSISTENCY,
+    SEQUENTIAL,
+    UNIMPLEMENTED,
+    acl_world,
+)
 
 IF, ERROR = OPS["if"], -1
 NODES_MAX = 10000
