@@ -150,6 +150,7 @@ pando_sources = files(
   'pando/lib/tree/bulk.c',
   'pando/lib/tree/container.c',
   'pando/lib/tree/guarded_set.c',
+  'pando/lib/tree/guarded_delete.c',
   'pando/lib/tree/keyspaces.c',
   'pando/lib/tree/losses.c',
   'pando/lib/tree/node.c',

@@ -51,11 +51,16 @@ static bool is_secret(struct rt_slice data)
 	return cipher_is_secret((const char *)data.p, data.len);
 }
 
-bool guard_sees_secret(const char *path, struct rt_slice data)
+static bool is_layer(const char *path)
 {
 	size_t root_len;
+	return cipher_path_is_layer(path, strlen(path), &root_len);
+}
+
+bool guard_sees_secret(const char *path, struct rt_slice data)
+{
 	return is_secret(data) ||
-	       (data.len > 0 && cipher_path_is_layer(path, strlen(path), &root_len) &&
+	       (data.len > 0 && is_layer(path) &&
 		       memmem(data.p, data.len, CIPHER_PREFIX, strlen(CIPHER_PREFIX)) != NULL);
 }
 
@@ -99,37 +104,59 @@ static void check_secrets(
 
 /* ---- Verdicts ---- */
 
+/* A server keeps its roles and accounts there, and takes no write of those inside a multi. */
+static bool server_guards(const struct write_guard *g, const char *path)
+{
+	return g->is_in_server && !path_is_within(rt_slice_str(path), rt_slice_str("/zookeeper"));
+}
+
+bool guard_needs_read(const struct write_guard *g, const struct guarded_set *set)
+{
+	return !server_guards(g, set->path) || (!set->is_plaintext && is_layer(set->path));
+}
+
 struct set_verdict guard_set(
 	struct write_guard *g, const struct guarded_set *set, const struct set_target *target)
 {
-	struct set_verdict verdict = { .version = set->version };
-	bool is_first = !has(g, SET, set->path);
+	bool is_in_server = server_guards(g, set->path), is_first = !has(g, SET, set->path);
+	struct set_verdict verdict = { .version = set->version,
+		.is_in_server = is_in_server,
+		.spares_secret = !set->is_plaintext && !is_secret(set->data),
+		.persists = is_in_server,
+		.mzxid = -1 };
 	note(g, SET, rt_slice_str(set->path));
 	if (is_deleted(g, set->path) ||
 		(target->state != TARGET_FOUND && has(g, CREATED_BELOW, set->path))) {
-		verdict.persists = has(g, CREATED_CONTAINER, set->path);
+		verdict.persists |= has(g, CREATED_CONTAINER, set->path);
 		return verdict;
 	}
-	bool is_ordinary = true;
-	if (target->state == TARGET_FOUND) {
-		is_ordinary = !target->is_container && !guard_sees_secret(set->path, target->data);
-		verdict.persists = is_first && target->is_container;
-		if (!set->is_plaintext && guard_sees_secret(set->path, target->data))
-			check_secrets(set, target->data, &verdict);
+	bool is_found = target->state == TARGET_FOUND;
+	verdict.persists |= is_found && is_first && target->is_container;
+	if (is_found && !set->is_plaintext && guard_sees_secret(set->path, target->data))
+		check_secrets(set, target->data, &verdict);
+	/* Whether the verdict rests on what was read. A later set of the node has the first one's condition. */
+	bool is_at_risk = is_layer(set->path) ? !set->is_plaintext
+					      : verdict.spares_secret && !is_in_server;
+	if (!is_at_risk || !is_first || target->state == TARGET_UNREAD)
+		return verdict;
+	if (is_in_server) {
+		verdict.mzxid = is_found ? target->mzxid : 0;
+		verdict.is_retried = set->version == GUARD_ANY_VERSION ||
+				     (is_found && set->version == target->version);
+	} else if (set->version == GUARD_ANY_VERSION) {
+		verdict.version = is_found ? target->version : GUARD_NO_VERSION;
+		verdict.is_retried = true;
 	}
-	verdict.is_retried = is_first && set->version == GUARD_ANY_VERSION &&
-			     target->state != TARGET_UNREADABLE &&
-			     g->attempt < (is_ordinary ? 1 : GUARD_ATTEMPTS);
-	if (verdict.is_retried)
-		verdict.version = target->state == TARGET_FOUND ? target->version
-								: GUARD_NO_VERSION;
 	return verdict;
 }
 
-unsigned guard_delete_limit(const struct write_guard *g, const char *path, size_t seen)
+struct delete_verdict guard_delete(
+	const struct write_guard *g, const char *path, struct subtree_check check)
 {
 	enum { NODES_MAX = 10000 }; /* of one transaction */
-	if (g->attempt >= GUARD_ATTEMPTS || seen >= NODES_MAX || has(g, CREATED_BELOW, path))
-		return 0;
-	return (unsigned)seen;
+	if (g->is_in_server)
+		return (struct delete_verdict){ check.is_guarded, check.zxid, 0 };
+	/* A contender that has joined since makes the subtree too large. */
+	bool is_counted = check.nodes < NODES_MAX && !has(g, CREATED_BELOW, path);
+	return (struct delete_verdict){ .limit = is_counted ? (unsigned)check.nodes : 0 };
 }

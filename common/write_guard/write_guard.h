@@ -4,13 +4,15 @@
  * - A plain value does not replace a secret.
  * - A recursive delete spares a lock that is in use, as node_use.h recognises one.
  *
- * The caller reads what it is about to write to, and the verdict gives it a condition for the write: the version of a
- * set, or the limit of a delete. So the write fails if the verdict no longer holds, and the caller then reads again.
- * That needs nothing of the server, so the rule for secrets holds on ZooKeeper too.
+ * A server that has guards (daemon/core/state/state_guard.h) checks them as it writes. So a set needs no read, unless
+ * it is of a configuration layer, whose properties only the caller can compare.
  *
- * Such a write could fail for ever on a counter that others keep setting, or a subtree that keeps growing. So once it
- * has lost GUARD_ATTEMPTS races, each against a write that left the verdict as it was, it goes without a condition.
- * A set of a node that no rule concerns does so after one race, since each costs the ensemble a write. */
+ * With ZooKeeper and at older feature versions, the caller reads what it is about to write to, and the verdict gives it
+ * a condition for the write: the version of a set, or the limit of a delete. That cannot notice a node that was deleted
+ * and created again.
+ *
+ * Either way the write fails if the verdict no longer holds, and the caller then reads again. It never drops the
+ * condition: when its time is up it fails, and names the option that does without. */
 #ifndef PANDO_WRITE_GUARD_H
 #define PANDO_WRITE_GUARD_H
 
@@ -18,15 +20,14 @@
 #include "common/settings/settings_layers.h"
 
 enum {
-	GUARD_ATTEMPTS = 8,
 	GUARD_ANY_VERSION = -1,
 	GUARD_NO_VERSION = -2, /* a write with it fails, with the errors in their usual order */
 	GUARD_PROPERTY_SIZE = 128,
 };
 
-/* One try at a write, or at one branch of a transaction. Starts zeroed, except for `attempt`. */
+/* One try at a write, or at one branch of a transaction. Starts zeroed, except for `is_in_server`. */
 struct write_guard {
-	unsigned attempt;           /* from 0 */
+	bool is_in_server;          /* the server has guards */
 	struct past_places earlier; /* what the branch has done so far, which no read shows */
 };
 
@@ -45,20 +46,26 @@ struct guarded_set {
 
 /* What the writer has read at that path. Somebody who may not read a node writes it unguarded. */
 struct set_target {
-	enum { TARGET_UNREADABLE, TARGET_MISSING, TARGET_FOUND } state;
+	enum { TARGET_UNREAD, TARGET_MISSING, TARGET_FOUND } state;
 	struct rt_slice data;
 	int32_t version;
+	int64_t mzxid;
 	bool is_container;
 };
 
 struct set_verdict {
 	bool exposes_secret;                /* so the set must not be sent */
 	char property[GUARD_PROPERTY_SIZE]; /* the start of that secret's name in a layer, or "" */
-	bool persists;                      /* an amend must follow the set */
 	int32_t version;                    /* to send */
-	bool is_retried;                    /* if that version fails, since it is the guard's */
+	bool is_retried; /* after BAD_VERSION, which then comes from the guard's condition */
+	/* With is_in_server, these three are sent as the set's guard. Otherwise `persists` says that an amend must follow. */
+	bool is_in_server;
+	bool spares_secret, persists;
+	int64_t mzxid;
 };
 
+/* Whether guard_set needs the target. If not, it takes an unread one. */
+bool guard_needs_read(const struct write_guard *g, const struct guarded_set *set);
 struct set_verdict guard_set(
 	struct write_guard *g, const struct guarded_set *set, const struct set_target *target);
 /* Whether guard_set may object to any set of a node with these data. */
@@ -67,8 +74,21 @@ bool guard_sees_secret(const char *path, struct rt_slice data);
 bool guard_value_exposes(const char *stored, const char *value);
 const char *guard_layer_exposes(const struct pairs *stored, const struct pairs *layer);
 
-/* The limit for a recursive delete in whose subtree `seen` nodes were found, and no lock; 0 for none. A contender that
- * has joined since makes it too large. Call it before guard_note_delete. */
-unsigned guard_delete_limit(const struct write_guard *g, const char *path, size_t seen);
+/* What a search of a subtree for locks has found, if it has found none. Zeroed if the delete is not to be guarded. */
+struct subtree_check {
+	bool is_guarded;
+	int64_t zxid; /* the server had applied this one before the search began */
+	size_t nodes; /* 0 unless it has seen them all */
+};
+
+struct delete_verdict {
+	bool is_in_server; /* send `zxid` as the delete's guard, and check again after NEW_OWNER */
+	int64_t zxid;
+	unsigned limit; /* or else send this, unless it is 0, and check again after NOT_EMPTY */
+};
+
+/* Call it before guard_note_delete. */
+struct delete_verdict guard_delete(
+	const struct write_guard *g, const char *path, struct subtree_check check);
 
 #endif

@@ -186,7 +186,7 @@ static int set_number(struct run_conf *conf, const struct run_conf_key *row, con
 	if (strcmp(row->name, "entryLevel") == 0 && v < row->min)
 		return bad_value(row, where, value, ret_err,
 			"is below %ld; remove the key, and see docs/operate/upgrading.md if members still run a "
-			"release before 0.11.0",
+			"release before 0.12.0",
 			(long)row->min);
 	/* The default may lie outside: a -1 that stands for something else. */
 	if (v != def && (v < row->min || v > row->max))

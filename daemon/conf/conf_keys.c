@@ -75,7 +75,7 @@ static const struct run_conf_key table[] = {
 		.type = RUN_CONF_T_SERVER,
 		.class = RUN_CONF_USED,
 		.def = "" },
-	USED("entryLevel", NULL, INT, entry_level, 10, 12, "12"),
+	USED("entryLevel", NULL, INT, entry_level, 11, 13, "13"),
 	USED("heartbeatIntervalMs", NULL, MS, heartbeat_interval_ms, 10, 10000, "100"),
 	USED("electionTimeoutMs", NULL, MS, election_timeout_ms, 50, 60000, "500"),
 	USED("dynamicConfigFile", NULL, PATH, dynamic_file, 0, 0, ""),

@@ -84,11 +84,11 @@ static bool checks_logins(void *run)
 	       atomic_load(&r->replica.serves) == SRV_ALL;
 }
 
-static bool has_templates(void *run)
+static unsigned level_of(void *run)
 {
 	struct node_status status;
 	run_standing(run, &status);
-	return status.level >= DISK_TEMPLATE_LEVEL;
+	return status.level;
 }
 
 static bool defers(void *run, bool stale)
@@ -113,7 +113,7 @@ static void on_started(struct http_thread *t)
 	t->hub = port_hub_new(t->base, t->io->channel);
 	port_hub_set_defers(t->hub, defers, r);
 	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
-		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ has_templates, r });
+		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ level_of, r });
 	api_set_tree(t->api, (struct api_tree){ glance, checks_logins, r });
 	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
 	etcd_start(t->etcd, t->hub);

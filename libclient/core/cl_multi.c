@@ -16,13 +16,17 @@ struct bytes {
 struct pando_multi {
 	const struct cl_config *config;
 	int err; /* the first that was met */
-	bool reads, writes, has_ephemeral;
+	bool reads, writes, has_ephemeral, has_guard;
 	struct bytes bytes;
 	size_t value_bytes; /* of those, the values of keys */
 	struct multi_op {
 		int32_t op;
 		bool is_fence;
 	} *ops;
+	struct {
+		int32_t op;
+		size_t start, end; /* in bytes, with its header */
+	} guardable;    /* the last operation, not counting the attributes of a key */
 	int64_t holder; /* as in struct cl_parts */
 	uint32_t count, ops_cap;
 	struct bytes compares;
@@ -92,6 +96,9 @@ static int op_add(struct pando_multi *m, int32_t op, size_t len, struct rt_write
 		m->ops_cap = cap;
 	}
 	m->ops[m->count++] = (struct multi_op){ .op = op };
+	if (op != WIRE_OP_PANDO_KEYS_ATTRIBUTES)
+		m->guardable = (typeof(m->guardable)){ op,
+			m->bytes.len - len - WIRE_MULTI_HEADER_BYTES, m->bytes.len };
 	wire_multi_header_encode(ret_w, &(struct wire_multi_header){ .type = op, .err = -1 });
 	return 0;
 }
@@ -301,6 +308,51 @@ int pando_multi_amend(struct pando_multi *m, const char *path, int version, int 
 		wire_amend_request_encode(&w, &b);
 	temp_done(&t);
 	m->writes = true;
+	return fail(m, err);
+}
+
+/* Turns the last operation into its guarded form, whose record goes on for `len` bytes, which *ret_w then writes. The
+ * server answers it as before. */
+static int guard_add(
+	struct pando_multi *m, int32_t op, int32_t guarded_op, size_t len, struct rt_writer *ret_w)
+{
+	size_t end = m->guardable.end, after = m->bytes.len - end;
+	int err = m->guardable.op != op ? PANDO_INVALID : bytes_grow(m, &m->bytes, len, ret_w);
+	if (err != 0)
+		return err;
+	memmove(m->bytes.p + end + len, m->bytes.p + end, after);
+	*ret_w = rt_writer_of(m->bytes.p + m->guardable.start, WIRE_MULTI_HEADER_BYTES);
+	wire_multi_header_encode(ret_w, &(struct wire_multi_header){ .type = guarded_op, .err = -1 });
+	*ret_w = rt_writer_of(m->bytes.p + end, len);
+	m->guardable.op = guarded_op;
+	m->has_guard = true;
+	return 0;
+}
+
+int pando_multi_guard_set(struct pando_multi *m, unsigned guards, int64_t mzxid)
+{
+	static_assert((unsigned)PANDO_SPARE_SECRET == WIRE_GUARD_SECRET &&
+		      (unsigned)PANDO_PERSIST_CONTAINER == WIRE_GUARD_CONTAINER);
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	if (guards > (PANDO_SPARE_SECRET | PANDO_PERSIST_CONTAINER))
+		return fail(m, PANDO_INVALID);
+	struct rt_writer w;
+	int err = guard_add(m, WIRE_OP_SET_DATA, WIRE_OP_PANDO_GUARDED_SET, WIRE_SET_GUARD_BYTES, &w);
+	if (err == 0)
+		wire_set_guard_encode(&w, &(struct wire_set_guard){ (uint8_t)guards, mzxid });
+	return fail(m, err);
+}
+
+int pando_multi_guard_delete(struct pando_multi *m, int64_t zxid)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct rt_writer w;
+	int err = guard_add(
+		m, WIRE_OP_REMOVE_RECURSIVE, WIRE_OP_PANDO_GUARDED_REMOVE, WIRE_REMOVE_GUARD_BYTES, &w);
+	if (err == 0)
+		wire_remove_guard_encode(&w, &(struct wire_remove_guard){ zxid });
 	return fail(m, err);
 }
 
@@ -533,6 +585,8 @@ int cl_make_multi(
 		r->needs = PANDO_KEYSPACES;
 	if (has_op(m, WIRE_OP_PANDO_AMEND))
 		r->needs |= PANDO_AMEND;
+	if (m->has_guard)
+		r->needs |= PANDO_GUARDS;
 	if (parts.conditional) {
 		wire_multi_header_encode(
 			&w, &(struct wire_multi_header){ .type = WIRE_OP_PANDO_IF, .err = -1 });

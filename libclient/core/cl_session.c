@@ -344,6 +344,7 @@ static unsigned announced_features(const struct wire_connect_extension *e)
 	       (bits & WIRE_FEATURE_HISTORY ? PANDO_HISTORY : 0u) |
 	       (bits & WIRE_FEATURE_AMEND ? PANDO_AMEND : 0u) |
 	       (bits & WIRE_FEATURE_MIXED_PIPELINES ? PANDO_MIXED_PIPELINES : 0u) |
+	       (bits & WIRE_FEATURE_GUARDS ? PANDO_GUARDS : 0u) |
 	       (bits & WIRE_FEATURE_TEMPLATES ? PANDO_TEMPLATES : 0u) |
 	       (bits & WIRE_FEATURE_ALL_EPHEMERALS ? PANDO_ALL_EPHEMERALS : 0u) |
 	       (bits & WIRE_FEATURE_ROLE_RANGES ? PANDO_ROLE_RANGES : 0u) |

@@ -416,10 +416,7 @@ def test_while_the_level_rises(t, newest):
         del server.settings["entryLevel"]
         server.restart()
 
-    with t.server({"entryLevel": 10, "maxSessionTimeout": 600000}) as server, curator(server) as java:
+    with t.server({"entryLevel": 11, "maxSessionTimeout": 600000}) as server, curator(server) as java:
         ours = Command(server)
         kinds = [(ours, "lock"), (java, "mutex")] + ([(Command(server, releases.tool(t)), "lock")] if newest else [])
-        name = ["lock", "/name", "--", "sh", "-c", "echo $PANDO_NODE"]
-        expect(t, pando(server, *name), 0, "-lock-0")
         storm(t, kinds, 100, rise)
-        expect(t, pando(server, *name), 0, "_w__lock__0")

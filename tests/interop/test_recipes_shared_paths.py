@@ -91,15 +91,15 @@ def read_lock_beside(client, writer, uuid):
     return client.must("create", path, b"reader", flags=EPHEMERAL)
 
 
-# Names that not every library waits for are made only on ZooKeeper, and at feature version 10.
-with_old_names = pytest.mark.parametrize("server", [{"entryLevel": 10}], indirect=True, ids=["level 10"])
+# Names that not every library waits for are made only on ZooKeeper.
+with_old_names = pytest.mark.when(zookeeper=True)
 
 
 @pytest.fixture(scope="module")
-def server(t, request):
+def server(t):
     settings = {"znode.container.checkIntervalMs": 200, "maxSessionTimeout": 600000}
     with (t.server(settings | {"4lw.commands.whitelist": "*"}) if t.real else
-          httpapi.serve(t, settings | getattr(request, "param", {}))) as server:
+          httpapi.serve(t, settings)) as server:
         yield server
 
 
@@ -623,25 +623,6 @@ def test_warns_of_a_mix(t, server):
             theirs.release()
             t.ok(ours.acquires(), "and holds in its turn")
             t.eq(ours.output.text().count("warning"), 1, "warnings")
-
-
-@pytest.mark.when(zookeeper=False)
-@with_old_names
-def test_kazoo_names_over_http(t, server):
-    api = server.api
-    with kazoo(server) as client:
-        for route in "/locks", "/elections":
-            path, session = "/kazoo" + route, api.session()
-            theirs = client.Lock(path)
-            t.ok("warning" not in api.put(route + path + "?kazoo", None, session).json, "held, without a warning")
-            t.ok(not theirs.acquire(blocking=False), "kazoo waits")
-            t.eq(api.put(route + path, None, session).code, "place_taken", "asking again with the other kind of name")
-            api.delete(route + path, session)
-            t.ok(theirs.acquire(blocking=False), "kazoo holds")
-            t.ok("warning" not in api.put(route + path + "?kazoo", None, session)["error"], "busy, without a warning")
-            t.ok("?kazoo" in api.put(route + path, None, session)["error"]["warning"], "busy, with one")
-    api.put("/elections/families", None, api.session())
-    t.ok("/v1/elections" in api.put("/locks/families", None, api.session())["error"]["warning"], "beside an election")
 
 
 @pytest.mark.usefixtures("curator_is_installed")

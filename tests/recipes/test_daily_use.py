@@ -69,10 +69,6 @@ def test_who_inherits(t, server):
         c.must("create", "/in/twice", acl=list(OPEN_ACL) * 2)
     for name in "copy", "moved", "loaded", "plain", "twice":
         t.eq(acl_of(server, "/in/" + name), opened, name)
-    with t.server({"entryLevel": 10}) as old:
-        does(t, old, "create /in x " + HERE)
-        does(t, old, "create /in/a")
-        t.eq(acl_of(old, "/in/a"), opened, "at feature version 10")
 
 
 def test_a_lock_that_could_not_be_released(t, server):

@@ -41,7 +41,10 @@ enum pando_result {
 	PANDO_THROTTLED_OP = -127,
 	PANDO_OVER_LIMIT = -1003,   /* see "Bounds" in pando_multi_if(3) */
 	PANDO_UNUSABLE_ACL = -1004, /* see struct pando_node */
-	PANDO_HISTORY_OFF = -1080,  /* for these five, see pando_history_changes(3) */
+	PANDO_IS_SECRET = -1005,    /* for these three, see pando_multi_guard_set */
+	PANDO_IS_CONTAINER = -1006,
+	PANDO_NEW_OWNER = -1007,
+	PANDO_HISTORY_OFF = -1080, /* for these five, see pando_history_changes(3) */
 	PANDO_HISTORY_PRUNED = -1081,
 	PANDO_HISTORY_GAP = -1082,
 	PANDO_HISTORY_AHEAD = -1083,

@@ -478,7 +478,6 @@ struct node_probes {
 		int64_t worked_ms; /* when it was last heard without that, or else this record was made */
 		int64_t known_ms;  /* when this record was made */
 		uint64_t applied;  /* as it last said while this server did not lead */
-		bool hides_applied; /* its release does not say */
 		uint32_t pad_bytes; /* for the next probe */
 		bool padded;        /* the latest one was */
 		int64_t padded_ms;  /* its round trip, plus 1; 0 if unknown */
@@ -501,11 +500,8 @@ void probe_status(const struct node *n, struct node_member *ret);
 void probe_pad(struct node *n, uint32_t place, uint32_t bytes);
 /* The round trip to that member, of plain probes or of the padded one; -1 if it is unknown. */
 int64_t probe_round_trip_ms(const struct node *n, uint32_t place, bool padded);
-/* Whether the member at that place may not have applied that index when this server began to lead. False for one whose
- * release does not report that. */
+/* Whether the member at that place may not have applied that index when this server began to lead. */
 bool probe_may_have_lagged(const struct node *n, uint32_t place, uint64_t index);
-/* Whether it is of such a release, which is one before 0.10.0. */
-bool probe_hides_applied(const struct node *n, uint32_t place);
 /* See session_floor_ms in node_status. */
 int64_t probe_session_floor_ms(const struct node *n);
 

@@ -156,8 +156,7 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 		return;
 	note_deafness(n, h->from, false);
 	struct peer_probed_more more;
-	p->hides_applied = peer_probed_more_decode(r, &more) != 0;
-	if (!p->hides_applied && !n->leads)
+	if (peer_probed_more_decode(r, &more) == 0 && !n->leads)
 		p->applied = more.applied;
 	if (p->samples > 0 && m.clock != p->sent_ms)
 		return;
@@ -186,13 +185,7 @@ static bool has_record(const struct node *n, uint32_t place)
 
 bool probe_may_have_lagged(const struct node *n, uint32_t place, uint64_t index)
 {
-	const struct probe_peer *p = &n->probes.peers[place];
-	return !has_record(n, place) || (!p->hides_applied && p->applied < index);
-}
-
-bool probe_hides_applied(const struct node *n, uint32_t place)
-{
-	return has_record(n, place) && n->probes.peers[place].hides_applied;
+	return !has_record(n, place) || n->probes.peers[place].applied < index;
 }
 
 void probe_pad(struct node *n, uint32_t place, uint32_t bytes)

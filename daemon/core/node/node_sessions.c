@@ -317,8 +317,7 @@ void sessions_connected(struct node *n, uint32_t server_id, bool is_replaced)
 		return;
 	n->reconnected |= UINT64_C(1) << place;
 
-	/* Before 0.10.0, a member that is asked early denies a client whose move it has yet to apply. */
-	if (!is_replaced || probe_hides_applied(n, place))
+	if (!is_replaced)
 		return;
 	for (struct clock_session *s; (s = rt_set_each(&n->clock.sessions, &at)) != NULL;)
 		s->owing |= (uint64_t)may_have_client(n, s, place) << place; /* S12 */

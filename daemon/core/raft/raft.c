@@ -271,8 +271,6 @@ static void receive_kind(struct raft *r, struct peer_header h, struct rt_reader 
 	case PEER_MESSAGE_STATE:
 		RECEIVE(state);
 		return;
-	case PEER_MESSAGE_STATE_TAKEN:
-		return; /* 0.11.0 sends it after each STATE_RECEIVED, which says the same */
 	case PEER_MESSAGE_STATE_RECEIVED:
 		RECEIVE(state_received);
 		return;

@@ -1,6 +1,6 @@
 state_sources = files(
   'state_access.c', 'state_purge.c',
-  'state_acl.c', 'state_amend.c',
+  'state_acl.c', 'state_amend.c', 'state_guard.c',
   'state_apply.c', 'state_block.c', 'state_capture.c', 'state_clock.c', 'state_digest.c',
   'state_import.c', 'state_index.c', 'state_idempotency.c', 'state_ledger.c', 'state_load.c',
   'state_members.c', 'state_multi.c', 'state_ops.c', 'state_quota.c', 'state_seal.c',

@@ -573,6 +573,11 @@ struct write {
 		struct keys_lease_request keys_lease;
 		struct keys_attributes_request keys_attributes;
 	} q;
+	struct {
+		bool is_set;
+		uint8_t bits; /* of enum wire_guard */
+		int64_t zxid;
+	} guard;               /* see state_guard.h */
 	int64_t ttl_ms;        /* of a createTTL */
 	int err;               /* codes zk; the rest is set when it is OK */
 	struct rt_slice path;  /* that a create made */

@@ -3,6 +3,7 @@
  * the tree and from the feed.
  *
  * A conditional multi begins with a PANDO_IF, which chooses the operations that run. */
+#include "daemon/core/state/state_guard.h"
 #include "daemon/core/state/state_txn.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -135,7 +136,7 @@ static struct write *ops_decode(struct rt_slice body, unsigned level, uint32_t *
 		/* A raise copies its node's data, so many of them would turn a small request into gigabytes. */
 		if (op.op == WIRE_OP_PANDO_RAISE && ++raises > 1)
 			return NULL;
-		if (level < op_def(op.op)->level)
+		if (level < (op.guard.is_set ? DISK_GUARD_LEVEL : op_def(op.op)->level))
 			return NULL;
 	}
 	if (in.r.bad)
@@ -201,7 +202,10 @@ static uint32_t run_atomically(const struct op_context *outer, struct write *ops
 		c.key_attributes = attributes_of(&ops[refused], ops + count);
 		bool is_amended = refused + 1 < count && ops[refused + 1].op == WIRE_OP_PANDO_AMEND;
 		c.amend = is_amended ? &ops[refused + 1].q.amend : NULL;
-		write_run(&c, &ops[refused]);
+		if (ops[refused].guard.is_set && ops[refused].op == WIRE_OP_SET_DATA)
+			guard_run_set(&c, &ops[refused]);
+		else
+			write_run(&c, &ops[refused]);
 		if (txn_failed(&ops[refused]))
 			break;
 	}
@@ -241,7 +245,8 @@ int op_multi(const struct op_context *outer, struct write *w)
 		return ZK_MARSHALLING_ERROR;
 	c.budget = &budget;
 	/* libpando sends these inside a multi even when they are called alone. */
-	if (count == 1 && op_def(ops[0].op)->apply == OP_APPLY_STEPS && c.entry != NULL)
+	if (count == 1 && (op_def(ops[0].op)->apply == OP_APPLY_STEPS || ops[0].guard.is_set) &&
+		c.entry != NULL)
 		c.entry->op = ops[0].op;
 	if (count > 0 && ops[0].op == WIRE_OP_PANDO_IF)
 		w->answer = run_conditional(&c, ops, count);

@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "daemon/core/state/state_guard.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -94,13 +95,14 @@ static int delete_listed(
 int txn_remove_recursive(const struct op_context *c, struct write *w)
 {
 	const struct wire_remove_recursive_request *q = &w->q.remove;
+	const struct znode *root = w->guard.is_set ? state_find(c->s, q->path) : NULL;
+	bool is_spared = root != NULL && guard_spares(c, w, root);
 	/* Only a client that may delete and list the root gets to learn how large the subtree is. */
 	int err = delete_leaf(c, q->path);
-	if (err == ZK_OK && q->limit == 0)
-		return ZK_NOT_EMPTY;
+	if (err == ZK_OK && (q->limit == 0 || is_spared))
+		return is_spared ? ZK_NEW_OWNER : ZK_NOT_EMPTY;
 	if (err != ZK_NOT_EMPTY)
 		return err;
-	const struct znode *root = NULL;
 	err = txn_find_readable(c, q->path, &root);
 	if (err != ZK_OK)
 		return err;
@@ -110,8 +112,10 @@ int txn_remove_recursive(const struct op_context *c, struct write *w)
 
 	struct subtree_node *all = subtree_list(c->s, root, count);
 	AUTO(rt_buf_done) struct rt_buf scratch = { .max = SIZE_MAX };
-	for (uint32_t i = 0; i < count && err == ZK_OK; i++)
-		err = delete_listed(c, &all[i], &scratch);
+	for (uint32_t i = 0; i < count && err == ZK_OK; i++) {
+		is_spared = guard_spares(c, w, all[i].node);
+		err = delete_listed(c, &all[i], &scratch) ?: is_spared ? ZK_NEW_OWNER : ZK_OK;
+	}
 	rt_free(all);
 	ASSERT(err != ZK_OK || state_find(c->s, q->path) == NULL);
 	/* Whichever limit it was, the remedy is to delete node by node. */

@@ -57,6 +57,25 @@ static bool decode_create_ttl(struct rt_reader *r, struct write *w)
 	return true;
 }
 
+static bool decode_guarded_set(struct rt_reader *r, struct write *w)
+{
+	struct wire_guarded_set_request q;
+	if (wire_guarded_set_request_decode(r, &q) != 0)
+		return false;
+	*w = (struct write){ WIRE_OP_SET_DATA, .q.set = q.set, .guard = { true, q.guard.guards, q.guard.mzxid } };
+	return (q.guard.guards & ~(WIRE_GUARD_SECRET | WIRE_GUARD_CONTAINER)) == 0;
+}
+
+static bool decode_guarded_remove(struct rt_reader *r, struct write *w)
+{
+	struct wire_guarded_remove_request q;
+	if (wire_guarded_remove_request_decode(r, &q) != 0)
+		return false;
+	*w = (struct write){ WIRE_OP_REMOVE_RECURSIVE, .q.remove = q.remove,
+		.guard = { true, .zxid = q.guard.zxid } };
+	return true;
+}
+
 /* A watch belongs to a connection, of which apply knows nothing. */
 static bool decode_read(struct rt_reader *r, struct write *w)
 {

@@ -18,7 +18,8 @@
 
 #define PROGRESS_MS 2000
 #define TICK_MIN_MS 20
-_Static_assert(DISK_LEVEL == 12, "the range and default of the key entryLevel");
+_Static_assert(DISK_OLDEST_LEVEL == 11 && DISK_LEVEL == 13,
+	"the range and default of the key entryLevel");
 
 static uint32_t stored_id(const struct run_conf *conf)
 {

@@ -11,9 +11,9 @@
 struct api;
 struct wire_stat;
 
-/* What the ensemble's feature version allows, as far as this member knows. */
+/* The ensemble's feature version, as far as this member knows. */
 struct api_level {
-	bool (*has_templates)(void *arg); /* see DISK_TEMPLATE_LEVEL */
+	unsigned (*get)(void *arg);
 	void *arg;
 };
 

@@ -1,15 +1,75 @@
 #include "daemon/front/v1/api_guard.h"
 
+#include "daemon/os/os_clock.h"
+#include "schema/disk_gen.h"
+#include "schema/runtime/rt_auto.h"
+#include "schema/runtime/rt_text.h"
+
+enum { RETRY_MS = 10000 }; /* as the command's default --timeout */
+
+bool call_has_guards(const struct call *call)
+{
+	return call->api->level.get(call->api->level.arg) >= DISK_GUARD_LEVEL;
+}
+
+bool call_may_retry(struct call *call, int64_t *deadline_ms, const char *option)
+{
+	int64_t now_ms = run_now_ms();
+	if (*deadline_ms == 0)
+		*deadline_ms = now_ms + RETRY_MS;
+	if (now_ms <= *deadline_ms)
+		return true;
+	AUTO(rt_freep)
+	char *remedy = rt_format("try again, or write without the check, with %s", option);
+	call_fail(call,
+		(struct http_error){ .status = 409,
+			.code = "contended",
+			.message = "others changed these nodes after every check, for ten seconds",
+			.remedy = remedy });
+	return false;
+}
+
+void api_put_guarded_set(struct rt_buf *out, struct rt_slice path, struct rt_slice data,
+	const struct set_verdict *verdict)
+{
+	api_put_multi_op(out, verdict->is_in_server ? WIRE_OP_PANDO_GUARDED_SET : WIRE_OP_SET_DATA);
+	API_PUT(out, set_data_request, path, data, verdict->version);
+	if (verdict->is_in_server)
+		API_PUT(out, set_guard,
+			(verdict->spares_secret ? WIRE_GUARD_SECRET : 0) |
+				(verdict->persists ? WIRE_GUARD_CONTAINER : 0),
+			verdict->mzxid);
+}
+
+void api_put_guarded_delete(
+	struct rt_buf *out, struct rt_slice path, unsigned limit, struct delete_verdict verdict)
+{
+	api_put_multi_op(out,
+		verdict.is_in_server ? WIRE_OP_PANDO_GUARDED_REMOVE : WIRE_OP_REMOVE_RECURSIVE);
+	API_PUT(out, remove_recursive_request, path, verdict.limit ?: limit);
+	if (verdict.is_in_server)
+		API_PUT(out, remove_guard, verdict.zxid);
+}
+
+struct http_error api_container_error(const struct call *call)
+{
+	struct http_error error = call_error_of(call, ZK_NO_AUTH);
+	error.remedy =
+		"log in as someone with the write and admin permissions, which a container needs to become persistent";
+	return error;
+}
+
 static void on_target(struct call *call, struct reply *reply)
 {
 	struct api_set *set = call->set;
 	struct set_target target = { .state = reply->err == ZK_NO_NODE ? TARGET_MISSING
-								       : TARGET_UNREADABLE };
+								       : TARGET_UNREAD };
 	if (!call_expect_answer(call, reply))
 		return;
 	if (reply->err == ZK_OK) {
 		struct wire_get_data_response node = call_decode_node(call, reply, reply->op);
 		target = (struct set_target){ TARGET_FOUND, node.data, node.stat.version,
+			node.stat.mzxid,
 			(uint64_t)node.stat.ephemeral_owner == WIRE_OWNER_CONTAINER };
 	}
 	set->verdict = guard_set(set->guard, &set->request, &target);
@@ -29,11 +89,16 @@ static bool is_expected(const struct call *call, int32_t version, const struct a
 bool call_guard_set(struct call *call, struct api_set *set)
 {
 	const char *path = set->request.path;
+	if (!guard_needs_read(set->guard, &set->request)) {
+		set->verdict =
+			guard_set(set->guard, &set->request, &(struct set_target){ TARGET_UNREAD });
+		return true;
+	}
 	struct api_glance node = call->api->tree.glance(call->api->tree.arg, path);
 	if (!node.is_container && !node.has_secret &&
 		is_expected(call, set->request.version, &node)) {
 		const struct set_target target = { node.exists ? TARGET_FOUND : TARGET_MISSING,
-			.version = node.version };
+			.version = node.version, .mzxid = node.mzxid };
 		set->verdict = guard_set(set->guard, &set->request, &target);
 		return true;
 	}

@@ -5,15 +5,25 @@
 #include "common/write_guard/write_guard.h"
 #include "daemon/front/v1/api_int.h"
 
-#define API_CONTAINER_REMEDY                                                                       \
-	"log in as someone with the write and admin permissions, which a container needs to become persistent"
-
 struct api_set {
 	struct write_guard *guard;
 	struct guarded_set request;
 	call_step_fn *then;
 	struct set_verdict verdict;
 };
+
+/* Whether the ensemble has guards, for write_guard.is_in_server. */
+bool call_has_guards(const struct call *call);
+/* Whether a write whose guard has lost a race may be tried again. If not, it fails the call, and names the option that
+ * does without the guard. *deadline_ms begins as 0. */
+bool call_may_retry(struct call *call, int64_t *deadline_ms, const char *option);
+/* Append the operation to a multi, with the verdict's condition. A set is not amended here. */
+void api_put_guarded_set(struct rt_buf *out, struct rt_slice path, struct rt_slice data,
+	const struct set_verdict *verdict);
+void api_put_guarded_delete(
+	struct rt_buf *out, struct rt_slice path, unsigned limit, struct delete_verdict verdict);
+/* The error for a container that the caller may not make persistent. */
+struct http_error api_container_error(const struct call *call);
 
 /* Sets set->verdict. Returns true if it could do so at once. Otherwise it reads the node and then calls set->then,
  * until when *set and what it points to must last. */

@@ -13,6 +13,7 @@
  *     that the request was lost, and would never release what it then acquired */
 #include "daemon/front/v1/api_line.h"
 
+#include "schema/disk_gen.h"
 #include "schema/runtime/rt_auto.h"
 
 #define ID_MAX_BYTES 1024
@@ -499,7 +500,7 @@ static void on_created(struct call *call, struct reply *reply)
 static void create_own(struct lock_call *lock)
 {
 	struct call *call = &lock->call;
-	bool is_template = !lock->curator && call->api->level.has_templates(call->api->level.arg);
+	bool is_template = !lock->curator;
 	line_path(call, is_template ? RC_NUMBER_PLACE : "", &lock->node);
 	rt_buf_slice(&lock->node, rt_buf_view(&lock->uuid));
 	rt_buf_str(&lock->node, is_template   ? rc_universal_infix(lock->infix, lock->kazoo)

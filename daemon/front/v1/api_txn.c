@@ -9,12 +9,10 @@
 struct verdict {
 	/* In a branch, which may not run, an operation that they refuse is sent as a check that fails. */
 	enum { ALLOWED, BREAKS_LOCK, EXPOSES_SECRET } refusal;
-	char *culprit;   /* the lock's node, or the secret's property */
-	int32_t version; /* of a set */
-	size_t seen; /* nodes in the subtree of a recursive delete; 0 if they were not all seen */
-	unsigned limit; /* of that delete, or 0 */
-	bool persists;
-	bool is_retried; /* if that version or limit fails */
+	char *culprit; /* the lock's node, or the secret's property */
+	struct set_verdict set;
+	struct subtree_check subtree; /* of a recursive delete */
+	struct delete_verdict delete;
 };
 
 struct txn_call {
@@ -23,6 +21,7 @@ struct txn_call {
 	struct verdict *verdicts; /* for each path */
 	size_t verdict_count;
 	struct write_guard guard;
+	int64_t deadline_ms; /* of call_may_retry */
 	struct api_set set;
 	/* A pass over the paths. */
 	size_t checked;      /* paths so far */
@@ -72,17 +71,19 @@ static bool is_amended(const struct api_txn *txn, size_t at)
 	return at + 1 < txn->conditions + txn->count && txn->ops[at + 1].op == WIRE_OP_PANDO_AMEND;
 }
 
+static bool needs_amend(const struct verdict *v) { return v->set.persists && !v->set.is_in_server; }
+
 /* Whether the guard has added one. */
 static bool adds_amend(const struct txn_call *t, size_t at)
 {
-	return t->verdicts[at].persists && !is_amended(&t->txn, at);
+	return needs_amend(&t->verdicts[at]) && !is_amended(&t->txn, at);
 }
 
 static struct http_error operation_error(struct call *call, int32_t err, size_t at, bool is_amend)
 {
 	struct http_error error = call_error_of(call, err);
-	if (is_amend && err == ZK_NO_AUTH)
-		error.remedy = API_CONTAINER_REMEDY;
+	if (err == ZK_IS_CONTAINER || (is_amend && err == ZK_NO_AUTH))
+		error = api_container_error(call);
 	if (err == ZK_NO_NODE)
 		error.message = "the node, or the parent of a new one, does not exist";
 	if (err == ZK_NOT_EMPTY)
@@ -101,8 +102,8 @@ static void fail_at(
 	struct http_error error = operation_error(call, err, at, is_amend);
 	if (v->refusal == BREAKS_LOCK) {
 		error = api_lock_error(v->culprit);
-	} else if (v->refusal == EXPOSES_SECRET) {
-		error = api_exposure_error(v->culprit, "\"plaintext\": true", &text);
+	} else if (v->refusal == EXPOSES_SECRET || err == ZK_IS_SECRET) {
+		error = api_exposure_error(v->culprit ?: "", "\"plaintext\": true", &text);
 		error.path = path_at(txn_of(call), at);
 	}
 	error.extra = json_object();
@@ -120,12 +121,13 @@ static void fail_operation(struct call *call, int32_t err, const struct branch *
 	size_t at = b->first;
 	for (size_t parts; part >= (parts = 1 + adds_amend(t, at)); part -= parts)
 		at++;
-	if (t->verdicts[at].is_retried && (err == ZK_BAD_VERSION || err == ZK_NOT_EMPTY)) {
-		t->guard.attempt++;
-		call_admit_json(call, run_txn);
-	} else {
+	const struct verdict *v = &t->verdicts[at];
+	bool set_has_lost = err == ZK_BAD_VERSION && v->set.is_retried;
+	if (!set_has_lost && err != ZK_NEW_OWNER && (err != ZK_NOT_EMPTY || v->delete.limit == 0))
 		fail_at(call, err, b, at, part > 0);
-	}
+	else if (call_may_retry(call, &t->deadline_ms,
+			 set_has_lost ? "\"plaintext\": true" : "?protect=false"))
+		call_admit_json(call, run_txn);
 }
 
 /* Reads which branch ran. Fails the call and returns false if a condition could not be evaluated. */
@@ -270,11 +272,9 @@ static void put_guarded(const struct txn_call *t, size_t at, const char *text, s
 		api_put_multi_op(out, WIRE_OP_CHECK);
 		API_PUT(out, check_version_request, path, GUARD_NO_VERSION);
 	} else if (op == WIRE_OP_SET_DATA) {
-		api_put_multi_op(out, op);
-		API_PUT(out, set_data_request, path, set_at(&t->txn, at).data, v->version);
+		api_put_guarded_set(out, path, set_at(&t->txn, at).data, &v->set);
 	} else if (op == WIRE_OP_REMOVE_RECURSIVE) {
-		api_put_multi_op(out, op);
-		API_PUT(out, remove_recursive_request, path, v->limit ?: WIRE_TXN_NODES_MAX);
+		api_put_guarded_delete(out, path, WIRE_TXN_NODES_MAX, v->delete);
 	} else if (op == WIRE_OP_PANDO_AMEND && v[-1].refusal != ALLOWED) {
 		api_put_multi_op(out, WIRE_OP_CHECK); /* an amend needs its set */
 		API_PUT(out, check_version_request, path, GUARD_ANY_VERSION);
@@ -284,7 +284,8 @@ static void put_guarded(const struct txn_call *t, size_t at, const char *text, s
 		PORT_DECODE(&reader, wire_multi_header, &header);
 		PORT_DECODE(&reader, wire_amend_request, &amend);
 		api_put_multi_op(out, op);
-		API_PUT(out, amend_request, path, amend.version, amend.aversion, v[-1].persists);
+		API_PUT(out, amend_request, path, amend.version, amend.aversion,
+			needs_amend(&v[-1]));
 	} else {
 		rt_buf_put(out, reader.p, rt_left(&reader));
 	}
@@ -337,9 +338,7 @@ static void take_set_verdict(struct txn_call *t)
 	if (set->exposes_secret)
 		*v = (struct verdict){ EXPOSES_SECRET, .culprit = rt_strdup(set->property) };
 	else
-		*v = (struct verdict){ .version = set->version,
-			.persists = set->persists,
-			.is_retried = set->is_retried };
+		*v = (struct verdict){ .set = *set };
 }
 
 static void on_set_guarded(struct call *call)
@@ -365,8 +364,7 @@ static bool guard_operation(struct txn_call *t)
 			return false;
 		take_set_verdict(t);
 	} else if (op->op == WIRE_OP_DELETE || op->op == WIRE_OP_REMOVE_RECURSIVE) {
-		v->limit = guard_delete_limit(&t->guard, t->path, v->seen);
-		v->is_retried = v->limit != 0;
+		v->delete = guard_delete(&t->guard, t->path, v->subtree);
 		guard_note_delete(&t->guard, t->path);
 	} else if (op_creates(op->op)) {
 		guard_note_create(&t->guard, t->path, op->creates_container);
@@ -446,7 +444,7 @@ static void on_protected(struct call *call)
 	if (call->use->lock != NULL)
 		*v = (struct verdict){ BREAKS_LOCK, .culprit = rt_strdup(call->use->lock) };
 	else if (t->txn.ops[t->checked].op == WIRE_OP_REMOVE_RECURSIVE)
-		v->seen = call_seen_whole(call);
+		v->subtree = call_subtree_check(call);
 	on_checked(call);
 }
 
@@ -517,6 +515,7 @@ static void run_txn(struct call *call)
 	call->use = NULL;
 	rt_buf_init(&t->meant, SIZE_MAX);
 	call->clean = clean_txn;
+	t->guard.is_in_server = call_has_guards(call);
 	if (!parse_txn(call, (struct api_txn_paths){ .are_short = is_short }) ||
 		!call_take_consistency(call) ||
 		(t->txn.has_ephemeral && !call_take_session(call)) || !call_take_key(call, known))

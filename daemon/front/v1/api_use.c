@@ -112,6 +112,7 @@ static bool visit(
 static void on_walked(struct call *call, int64_t zxid, struct rt_slice last)
 {
 	call->use->is_cut = last.p != NULL;
+	call->use->zxid = zxid;
 	classify(call);
 }
 
@@ -218,10 +219,13 @@ void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
 			       .then = then });
 }
 
-size_t call_seen_whole(const struct call *call)
+struct subtree_check call_subtree_check(const struct call *call)
 {
 	const struct api_use *use = call->use;
-	return use != NULL && !use->is_cut && !use->has_hidden ? use->seen : 0;
+	if (use == NULL)
+		return (struct subtree_check){ 0 };
+	return (struct subtree_check){ true, use->zxid,
+		!use->is_cut && !use->has_hidden ? use->seen : 0 };
 }
 
 void api_use_free(struct api_use *use)

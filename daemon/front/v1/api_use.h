@@ -3,6 +3,7 @@
 #define PANDO_API_USE_H
 
 #include "common/lock_guard/node_use.h"
+#include "common/write_guard/write_guard.h"
 #include "daemon/front/v1/api_keyspaces.h"
 
 struct owned_node {
@@ -22,6 +23,7 @@ struct api_use {
 	int64_t depth;
 	size_t visited; /* also for the call's earlier paths */
 	size_t seen;    /* for this path */
+	int64_t zxid;   /* at which the walk of this path began */
 	size_t classified;
 	const char *lock; /* after call_protect_locks: a node that forbids the write, or NULL */
 	bool refuses_locks;
@@ -35,8 +37,8 @@ void call_read_use(struct call *call, int64_t depth, call_step_fn *then);
  * it cannot tell. A recursive write is protected unless ?protect=false. Otherwise call.use stays as it is. All paths
  * of a call share one page of nodes. */
 void call_protect_locks(struct call *call, bool recursive, call_step_fn *then);
-/* After that: the number of nodes at and below call.path, or 0 unless it has seen them all. */
-size_t call_seen_whole(const struct call *call);
+/* After that, for a recursive delete of call.path. */
+struct subtree_check call_subtree_check(const struct call *call);
 /* The error for api_use.lock. */
 struct http_error api_lock_error(const char *path);
 /* The rest need call.use. Answers GET ?use. */

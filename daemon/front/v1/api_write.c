@@ -12,9 +12,11 @@ struct write_call {
 	bool may_set, may_create, parents, recursive;
 	bool acl_only, json, plaintext; /* of a PUT */
 	bool stepwise; /* the server could not create the parents, or delete the subtree, at once */
+	bool has_new_owner; /* the walk for a delete has met an ephemeral node that the search for locks has not */
 	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
 	unsigned attempts;
 	struct write_guard guard;
+	int64_t deadline_ms; /* of call_may_retry */
 	struct api_set set;
 	call_step_fn *begin; /* once the rules have been applied */
 	/* The nodes of a recursive delete, parents first. Each path is followed by its length. */
@@ -38,6 +40,7 @@ static struct write_call *write_new(struct http_request *req, void *api, const c
 	api_node_init(&write->node);
 	rt_buf_init(&write->to_delete, SIZE_MAX);
 	write->version = -1;
+	write->guard.is_in_server = call_has_guards(&write->call);
 	write->call.clean = clean_write;
 	return write;
 }
@@ -273,9 +276,9 @@ static void put_persisting_set(struct call *call, struct rt_slice data, int32_t 
 	API_PUT(&call->body, amend_request, .path = path, .persists = true);
 }
 
-/* Turns the reply to a multi that makes a container persistent into that of the write which the caller has asked for.
+/* Turns the reply to a multi with a guard or an amend into that of the write which the caller has asked for.
  * Returns whether the first part has failed. */
-static bool unwrap_persisted(struct write_call *write, struct reply *reply)
+static bool unwrap_multi(struct write_call *write, struct reply *reply)
 {
 	size_t index = 0;
 	struct wire_multi_header header;
@@ -300,35 +303,36 @@ static bool unwrap_persisted(struct write_call *write, struct reply *reply)
 
 static call_step_fn write_acl;
 
+static void refuse_exposure(struct call *call)
+{
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
+	call_fail(call,
+		api_exposure_error(write_of(call)->set.verdict.property, "?plaintext", &text));
+}
+
 static void on_set(struct call *call, struct reply *reply)
 {
 	struct write_call *write = write_of(call);
-	bool persists = reply->op == WIRE_OP_MULTI;
-	bool is_about_data = persists ? unwrap_persisted(write, reply) : !write->acl_only;
+	bool is_multi = reply->op == WIRE_OP_MULTI;
+	bool is_amended = is_multi && !write->set.verdict.is_in_server;
+	bool is_about_data = is_multi ? unwrap_multi(write, reply) : !write->acl_only;
 	if (reply->err == ZK_OK) {
 		answer_written(call, reply);
 	} else if (reply->err == ZK_BAD_VERSION && is_about_data && write->acl_only) {
 		if (try_again(write))
 			write_acl(call);
 	} else if (reply->err == ZK_BAD_VERSION && write->set.verdict.is_retried) {
-		write->guard.attempt++;
-		set_node(call);
+		if (call_may_retry(call, &write->deadline_ms, "?plaintext"))
+			set_node(call);
 	} else if (reply->err == ZK_NO_NODE && write->may_create) {
 		create_node(call);
-	} else if (reply->err == ZK_NO_AUTH && persists) {
-		struct http_error error = call_error_of(call, ZK_NO_AUTH);
-		error.remedy = API_CONTAINER_REMEDY;
-		call_fail(call, error);
+	} else if (reply->err == ZK_IS_SECRET) {
+		refuse_exposure(call);
+	} else if (reply->err == ZK_IS_CONTAINER || (reply->err == ZK_NO_AUTH && is_amended)) {
+		call_fail(call, api_container_error(call));
 	} else {
 		fail_write(write, reply->err);
 	}
-}
-
-static void refuse_exposure(struct call *call)
-{
-	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
-	call_fail(call,
-		api_exposure_error(write_of(call)->set.verdict.property, "?plaintext", &text));
 }
 
 static void send_set(struct call *call)
@@ -337,8 +341,12 @@ static void send_set(struct call *call)
 	struct rt_buf *body = call_body(call);
 	if (set->verdict.exposes_secret) {
 		call_refuse_unless_applied(call, refuse_exposure);
-	} else if (set->verdict.persists) {
-		put_persisting_set(call, set->request.data, set->verdict.version);
+	} else if (set->verdict.is_in_server || set->verdict.persists) {
+		if (set->verdict.is_in_server)
+			api_put_guarded_set(
+				body, rt_slice_str(call->path), set->request.data, &set->verdict);
+		else
+			put_persisting_set(call, set->request.data, set->verdict.version);
 		api_put_multi_end(body);
 		call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_set);
 	} else {
@@ -525,6 +533,17 @@ int32_t api_multi_error(struct rt_reader body, size_t *ret_index)
 
 static void delete_node(struct call *call);
 
+static struct delete_verdict delete_verdict(struct call *call)
+{
+	return guard_delete(&write_of(call)->guard, call->path, call_subtree_check(call));
+}
+
+static void check_again(struct call *call)
+{
+	if (call_may_retry(call, &write_of(call)->deadline_ms, "?protect=false"))
+		protect_locks(call);
+}
+
 static void on_subtree_deleted(struct call *call, struct reply *reply)
 {
 	size_t index;
@@ -532,6 +551,8 @@ static void on_subtree_deleted(struct call *call, struct reply *reply)
 	if (err == ZK_OK) {
 		call_set_index(call, reply->zxid);
 		call_answer(call, 204, NULL);
+	} else if (err == ZK_NEW_OWNER) {
+		check_again(call);
 	} else if (err != ZK_NO_NODE && err != ZK_NOT_EMPTY) {
 		fail_write(write_of(call), err);
 	} else if (try_again(write_of(call))) {
@@ -542,10 +563,13 @@ static void on_subtree_deleted(struct call *call, struct reply *reply)
 static bool note_to_delete(
 	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
 {
-	struct rt_buf *to_delete = &write_of(call)->to_delete;
-	rt_buf_slice(to_delete, path);
-	rt_store32(rt_buf_grow(to_delete, 4), path.len);
-	return to_delete->len < call->api->frame_bytes;
+	struct write_call *write = write_of(call);
+	struct subtree_check check = call_subtree_check(call);
+	write->has_new_owner |= check.is_guarded && node != NULL &&
+				api_owner_of(&node->stat) != 0 && node->stat.czxid > check.zxid;
+	rt_buf_slice(&write->to_delete, path);
+	rt_store32(rt_buf_grow(&write->to_delete, 4), path.len);
+	return write->to_delete.len < call->api->frame_bytes;
 }
 
 /* One multi, so that a subtree goes whole or not at all. */
@@ -560,13 +584,23 @@ static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last
 				.remedy = "delete it in parts, or use pando delete -r" });
 		return;
 	}
+	if (write->has_new_owner) {
+		check_again(call);
+		return;
+	}
 	struct rt_buf *body = call_body(call);
+	const struct delete_verdict verdict = delete_verdict(call);
 	for (size_t end = write->to_delete.len; end > 0;) {
 		uint32_t len = rt_load32(write->to_delete.p + end - 4);
 		end -= 4 + (size_t)len;
+		struct rt_slice path = rt_slice_of(write->to_delete.p + end, len);
+		/* A key can become part of a lock under the name that it has. */
+		if (verdict.is_in_server && end > 0 && path.p[len - 1] == '=') {
+			api_put_guarded_delete(body, path, 1, verdict);
+			continue;
+		}
 		api_put_multi_op(body, WIRE_OP_DELETE);
-		API_PUT(body, delete_request, rt_slice_of(write->to_delete.p + end, len),
-			end == 0 ? write->version : -1);
+		API_PUT(body, delete_request, path, end == 0 ? write->version : -1);
 	}
 	api_put_multi_end(body);
 	call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_subtree_deleted);
@@ -574,19 +608,17 @@ static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last
 
 static void on_deleted(struct call *call, struct reply *reply);
 
-static unsigned delete_limit(struct call *call)
-{
-	return guard_delete_limit(&write_of(call)->guard, call->path, call_seen_whole(call));
-}
-
 /* Takes the reply to the server's own recursive delete, with which other writers cannot interfere. If the subtree
  * is too large for it, this falls back on a walk. */
 static void on_removed(struct call *call, struct reply *reply)
 {
 	struct write_call *write = write_of(call);
-	if (reply->err == ZK_NOT_EMPTY && delete_limit(call) != 0) {
-		write->guard.attempt++;
-		protect_locks(call);
+	size_t index;
+	if (reply->err == ZK_OK && reply->op == WIRE_OP_MULTI)
+		reply->err = api_multi_error(reply->body, &index);
+	if (reply->err == ZK_NEW_OWNER ||
+		(reply->err == ZK_NOT_EMPTY && delete_verdict(call).limit != 0)) {
+		check_again(call);
 	} else if (reply->err == ZK_NOT_EMPTY) {
 		write->stepwise = true;
 		delete_node(call);
@@ -601,13 +633,9 @@ static void on_deleted(struct call *call, struct reply *reply)
 	if (reply->err == ZK_OK) {
 		call_set_index(call, reply->zxid);
 		call_answer(call, 204, NULL);
-	} else if (reply->err == ZK_NOT_EMPTY && write->recursive && write->version == -1 &&
-		   !write->stepwise) {
-		API_PUT(call_body(call), remove_recursive_request, rt_slice_str(call->path),
-			delete_limit(call) ?: WIRE_TXN_NODES_MAX);
-		call_write(call, WIRE_OP_REMOVE_RECURSIVE, CALL_FINAL, on_removed);
 	} else if (reply->err == ZK_NOT_EMPTY && write->recursive) {
 		rt_buf_clear(&write->to_delete);
+		write->has_new_owner = false;
 		call_walk(call, &(struct walk_options){ .depth = INT64_MAX,
 					.limit = API_PAGE_MAX,
 					.visit = note_to_delete,
@@ -619,8 +647,16 @@ static void on_deleted(struct call *call, struct reply *reply)
 
 static void delete_node(struct call *call)
 {
+	const struct write_call *write = write_of(call);
 	struct rt_buf *body = call_body(call);
-	API_PUT(body, delete_request, rt_slice_str(call->path), write_of(call)->version);
+	if (write->recursive && write->version == -1 && !write->stepwise) {
+		api_put_guarded_delete(
+			body, rt_slice_str(call->path), WIRE_TXN_NODES_MAX, delete_verdict(call));
+		api_put_multi_end(body);
+		call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_removed);
+		return;
+	}
+	API_PUT(body, delete_request, rt_slice_str(call->path), write->version);
 	call_write(call, WIRE_OP_DELETE, CALL_FINAL, on_deleted);
 }
 

@@ -347,7 +347,8 @@ enum pando_feature {
 	PANDO_ROLE_RANGES = 1024,   /* roles can have ranges of keys, and role:any works in every mode */
 	PANDO_MIXED_PIPELINES = 2048, /* writes do not wait for the reads that were sent before them */
 	PANDO_TEMPLATES = 4096,       /* PANDO_TEMPLATE, and so locks that every library waits for */
-	PANDO_ALL_EPHEMERALS = 8192   /* pando_all_ephemerals */
+	PANDO_ALL_EPHEMERALS = 8192,  /* pando_all_ephemerals */
+	PANDO_GUARDS = 16384          /* pando_multi_guard_set and pando_multi_guard_delete */
 };
 /* Bits of enum pando_feature for the server that the client is connected to, or was last. */
 unsigned pando_features(struct pando *c);
@@ -662,6 +663,24 @@ int pando_multi_raise(
  * versions, and with `persists` a container that is set becomes persistent. After a set it needs the admin permission.
  * It does not work in a keyspace. A server without PANDO_AMEND gives PANDO_UNIMPLEMENTED. */
 int pando_multi_amend(struct pando_multi *m, const char *path, int version, int aversion, bool persists);
+
+/* What `pando_multi_guard_set` checks. */
+enum pando_set_guard {
+	/* The set fails with PANDO_IS_SECRET if the stored value is encrypted. */
+	PANDO_SPARE_SECRET = 1,
+	/* A container becomes persistent, so that it is not deleted with the new value. Without the admin permission the set
+	 * fails with PANDO_IS_CONTAINER. */
+	PANDO_PERSIST_CONTAINER = 2
+};
+/* Guards the set that was added last, of a node or a key. The server checks a guard as it writes, so no other write can
+ * come between. `guards` has bits of enum pando_set_guard, which apply only if you may read the node. Unless `mzxid` is
+ * -1, the set also fails with PANDO_BAD_VERSION if the node has another. A server without PANDO_GUARDS gives
+ * PANDO_UNIMPLEMENTED. */
+int pando_multi_guard_set(struct pando_multi *m, unsigned guards, int64_t mzxid);
+/* Likewise guards the recursive delete that was added last. It fails with PANDO_NEW_OWNER if the subtree has an
+ * ephemeral node that was created after `zxid`, or a key with a lease that was written after it. Take the zxid from a
+ * reply that came before you looked at the subtree. */
+int pando_multi_guard_delete(struct pando_multi *m, int64_t zxid);
 
 /* What a key has besides its value. With NULL, a new key has no lease or flags, and an existing key keeps them. */
 struct pando_key_attributes {

@@ -38,6 +38,7 @@ READ, WRITE, CREATE, DELETE, ADMIN, ALL = 1, 2, 4, 8, 16, 31
 EPHEMERAL, SEQUENTIAL, CONTAINER, TTL, TTL_SEQUENTIAL = 1, 2, 4, 5, 6
 
 OPEN_ACL = [(ALL, "world", "anyone")]
+IS_SECRET, IS_CONTAINER, NEW_OWNER = -1005, -1006, -1007
 
 OPS = {
     "create": 1, "delete": 2, "exists": 3, "get": 4, "set": 5, "get_acl": 6, "set_acl": 7,
@@ -47,7 +48,7 @@ OPS = {
     "set_watches": 101, "ephemerals": 103, "all_children_number": 104, "who_am_i": 107,
     "close": -11, "check_watches": 17, "remove_watches": 18,
     "check_not_exists": 501, "remove_recursive": 503, "raise": 1040, "create_parents": 1060, "if": 1061,
-    "amend": 1041,
+    "amend": 1041, "guarded_set": 1042, "guarded_remove": 1043,
     "set_watches2": 105, "add_watch": 106, "children_page": 1050,
 }
 
@@ -242,6 +243,14 @@ def body_amend(path: str, version: int = 0, aversion: int = 0, persists: bool = 
     return text(path) + i32(version) + i32(aversion) + bytes([persists])
 
 
+def body_guarded_set(path: str, data: bytes, version: int, guards: int, mzxid: int = -1) -> bytes:
+    return body_set(path, data, version) + bytes([guards]) + i64(mzxid)
+
+
+def body_guarded_remove(path: str, limit: int, zxid: int) -> bytes:
+    return body_remove_recursive(path, limit) + i64(zxid)
+
+
 def body_nothing():
     return b""
 
@@ -259,6 +268,7 @@ BODIES = {
     "create_ttl": body_create_ttl, "reconfig": body_reconfig, "ephemerals": body_path,
     "check_not_exists": body_delete, "remove_recursive": body_remove_recursive,
     "create_parents": body_create_parents, "if": body_if, "raise": body_raise, "amend": body_amend,
+    "guarded_set": body_guarded_set, "guarded_remove": body_guarded_remove,
     "all_children_number": body_path, "who_am_i": body_nothing, "children_page": body_children_page,
 }
 

@@ -1,5 +1,6 @@
 """What test_write_model.py cannot try: other writers between a guard and its write, input that stops early, other
-applications at the destination of an import, and what the refusals say. With --zookeeper, what holds there too."""
+applications at the destination of an import, and what the refusals say. It runs with the server's guards and without
+them, and with --zookeeper what holds there too."""
 
 import concurrent.futures
 import json
@@ -21,8 +22,10 @@ from teams import TeamServer
 from variants import Variant
 from zkwire import ALL, CONTAINER, NONODE, OPEN_ACL, WRITE
 
+OPTIONS = {"level": 11}
 VARIANTS = [
     Variant("plain", pytest.mark.quick, pytest.mark.asan),
+    Variant("guards", pytest.mark.asan, level=13),
     Variant("zookeeper", pytest.mark.long, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
 ]
 
@@ -37,6 +40,7 @@ def data_of(client, path):
 
 def run_against(t, server, act, op, *words, data=None):
     """Runs a command, whose first request of this kind comes just after `act`."""
+    op = "multi" if op == "set" and t.options.level >= 13 else op  # which holds the guarded set
     with Interloper(server, act, op=op) as proxy:
         status, _, said = Tool(t, server).run("-s", proxy.hosts, *words, data=data)
     return status, said.decode()
@@ -46,7 +50,7 @@ def run_against(t, server, act, op, *words, data=None):
 
 @pytest.fixture(scope="module")
 def server(t):
-    with t.server() if t.real else httpapi.serve(t, {**roles.SETTINGS, "entryLevel": 11}) as server:
+    with t.server() if t.real else httpapi.serve(t, {**roles.SETTINGS, "entryLevel": t.options.level}) as server:
         yield server
 
 
@@ -94,11 +98,16 @@ def test_a_busy_node_can_be_set(t, tool, client):
     thread = threading.Thread(target=keep_setting)
     thread.start()
     try:
-        tool.must("set", "/busy", "mine")
-        tool.must("multi", data=b"set /busy mine\nset /busy again\n")
+        # Without the server's guards, a plain value can lose every race, since it has to read first.
+        option, query = (["--plaintext"], "?plaintext") if t.options.level < 13 else ([], "")
+        tool.must("set", *option, "/busy", "mine")
+        tool.must("multi", data="set {0} /busy mine\nset {0} /busy again\n".format(*option or [""]).encode())
         if not t.real:
-            t.eq(tool.server.api.put("/nodes/busy", b"mine").status, 200, "over HTTP")
-            t.eq(tool.server.api.txn({"op": "set", "path": "/busy", "data": "mine"}).status, 200, "in a transaction")
+            t.eq(tool.server.api.put("/nodes/busy" + query, b"mine").status, 200, "over HTTP")
+            op = {"op": "set", "path": "/busy", "data": "mine", "plaintext": bool(option)}
+            t.eq(tool.server.api.txn(op).status, 200, "in a transaction")
+        status, _, said = tool.run("--timeout", "1s", "set", "/busy", "mine")
+        t.ok(status == 0 or option and status == CONFLICT and b"add --plaintext" in said, said)
     finally:
         ends.set()
         thread.join()
@@ -348,13 +357,14 @@ def test_a_node_without_an_owner_inherits(t, tool, client):
         t.eq(tool.must("acl", "get", parent + "/x").split(), closed.split(","), acl)
 
 
+@pytest.mark.when(level=13)
 def test_racing_sets_cost_little(t, tool, client):
     t.only_pandod()
     client.must("create", "/hot")
     before = client.call("sync", "/").zxid
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         t.eq(set(pool.map(lambda _: tool.server.api.put("/nodes/hot", b"v").status, range(200))), {200}, "the sets")
-    t.ok(client.call("sync", "/").zxid - before <= 2 * 200 + 10, "each has lost one race at most")
+    t.ok(client.call("sync", "/").zxid - before <= 200 + 10, "none has lost a race")
 
 
 def test_plaintext_replaces_a_secret_in_a_layer(t, tool, client):

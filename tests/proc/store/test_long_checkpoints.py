@@ -30,7 +30,7 @@ def write(client, op, numbers, value):
 def in_long_checkpoint(t, folder=None):
     """Even in a hurry it takes half a minute, and one more write waits behind it."""
     settings = {"backupFromLoopback": "true", "stateIntervalMs": "1h", "maxSessionTimeout": 600000,
-                "diskReserveBytes": "32M", "logSegmentBytes": "8M", "entryLevel": 10}
+                "diskReserveBytes": "32M", "logSegmentBytes": "8M", "entryLevel": 11}
     with t.server(settings, folder=folder, start=False) as server:
         faults, command = disks.Faults(t, server.folder), server.command
         server.command = lambda: faults.prefix() + command()

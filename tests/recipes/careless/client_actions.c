@@ -90,12 +90,14 @@ static struct pando_multi *some_multi(void)
 	PERHAPS(pando_multi_create(m, NODE, SOME_NODE));
 	PERHAPS(pando_multi_create_with_parents(m, NODE, SOME_NODE, NULL));
 	PERHAPS(pando_multi_set(m, NODE, "3", 1, PANDO_ANY_VERSION));
+	PERHAPS(pando_multi_guard_set(m, draw(4), -1));
 	PERHAPS(pando_multi_amend(m, NODE, 1, 1, draw(2)));
 	PERHAPS(pando_multi_raise(m, NODE, 1, 1, 1));
 	PERHAPS(pando_multi_set_acl(m, NODE, open_acl, PANDO_ANY_VERSION));
 	PERHAPS(pando_multi_else(m));
 	PERHAPS(pando_multi_delete(m, NODE, PANDO_ANY_VERSION));
 	PERHAPS(pando_multi_delete_recursive(m, NODE, 0));
+	PERHAPS(pando_multi_guard_delete(m, draw(100)));
 	PERHAPS(pando_multi_create_key(m, KEYS "/a", "1", 1, NULL, NULL));
 	PERHAPS(pando_multi_set_key(m, KEYS "/a", "2", 1, PANDO_ANY_VERSION, NULL));
 	PERHAPS(pando_multi_exists(m, NODE));

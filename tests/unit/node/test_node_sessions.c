@@ -215,29 +215,21 @@ TEST(test_a_former_member_may_answer_before_the_leaders_own_shard)
 	ck_assert_int_eq(time_until_expiry(), TIMEOUT - 100 + 1);
 }
 
-/* An index of 0 stands for release 0.9.0, which reports none. */
 static void deliver_applied(uint32_t from, uint64_t index)
 {
 	MAKE(&bytes, peer_probed, { .clock = n->probes.peers[members_place(n, from)].sent_ms });
-	if (index != 0)
-		MAKE(&bytes, peer_probed_more, { index });
+	MAKE(&bytes, peer_probed_more, { index });
 	deliver_bytes(from, PEER_MESSAGE_PROBED, n->now.term);
 }
 
-/* With _i, the session has moved away from an older member, which is asked all the same but may never answer. */
-TEST(test_a_silent_member_is_waited_for_as_long_as_its_promise, .to = 2)
+TEST(test_a_silent_member_is_waited_for_as_long_as_its_promise)
 {
 	open_at(3);
-	if (_i) {
-		deliver_applied(3, 0);
-		move_to(1);
-		deliver_touch(1, (struct peer_touch){ .generation = 2 });
-	}
-	third_answers = _i;
+	third_answers = false;
 	int64_t ms = time_until_expiry();
 	ck_assert(
 		ms > PROMISE && ms <= PROMISE + TIMEOUT / 16 + 1 && asked[3] > 0 && asked[1] == 0);
-	check_recorded_silence(_i ? 1 : 3, _i ? ms : TIMEOUT, false);
+	check_recorded_silence(3, TIMEOUT, false);
 }
 
 TEST(test_a_former_member_is_waited_for_as_long_as_its_promise)

@@ -233,7 +233,7 @@ static const struct bad {
 	{ "tickTime=-", "zoo.cfg:1: tickTime=- is not a number of ..." },
 	{ "tickTime=0x", "zoo.cfg:1: tickTime=0x is not a number of ..." },
 	{ "tickTime=2k", "zoo.cfg:1: tickTime=2k is not a number of ..." },
-	{ "entryLevel=9", "zoo.cfg:1: entryLevel=9 is below 10; remove the key, ..." },
+	{ "entryLevel=10", "zoo.cfg:1: entryLevel=10 is below 11; remove the key, ..." },
 	{ "tickTime=0",
 		"zoo.cfg:1: tickTime=0 is out of range; expected a number of milliseconds from 1 to "
 		"107374182 (default 2000)" },

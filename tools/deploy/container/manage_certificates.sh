@@ -70,7 +70,7 @@ await_revocations() {
 
 command_certificates() {
 	local dir=$1 hosts
-	require_current_pando
+	require_pando
 	secret_file 'ca\.crt' >"$work/old-ca.crt"
 	secret_file 'tls\.crt' >"$work/old.crt"
 	[ ! -s "$work/old-ca.crt" ] ||

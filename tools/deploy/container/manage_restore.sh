@@ -329,7 +329,7 @@ step_start() {
 command_restore() {
 	local is_dry=$dry_run
 	parting="Nothing was changed." members='' was_running=true
-	require_current_pando
+	require_pando
 	eval "$(pando setup-act)"
 	dry_run=$is_dry
 	# shellcheck disable=SC2317 # step_ask calls it

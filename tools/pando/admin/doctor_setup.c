@@ -130,7 +130,7 @@ static void compare_certificate(
 			"the certificate in use is not the one in the setup directory");
 }
 
-/* A member of 0.7.0 has no such metric, but shows where it keeps the revocations. */
+/* A setup directory of 0.7.0 keeps the revocations in ca.crt. */
 static void compare_revocations(struct doctor *d, int server, const struct setup_dir *dir)
 {
 	static const char *const ports[][2] = {
@@ -157,22 +157,6 @@ static void compare_revocations(struct doctor *d, int server, const struct setup
 			"ca.crt, and a client's copy of that file undoes them");
 }
 
-/* A member whose files came from 0.6.0 or earlier has no revision, but still shows that it revokes certificates. */
-static bool lacks_crl(struct doctor *d, int server, const char *path)
-{
-	static const char *const keys[] = { "ssl.crlFile", "ssl.quorum.crlFile" };
-	AUTO(tls_file_done) struct tls_file file = { 0 };
-	struct tls_error error;
-	bool lacks = false, readable = tls_file_read(path, path, &file, &error);
-	for (size_t i = 0; readable && i < countof(keys); i++) {
-		char wanted[FIELD_BYTES] = "", running[FIELD_BYTES];
-		find_value(rt_slice_of(file.bytes, file.len), keys[i], wanted);
-		four_field(&d->conf[server], keys[i], running, sizeof running);
-		lacks |= *running != 0 && *wanted == 0;
-	}
-	return lacks;
-}
-
 /* The digest that the member reports, or 0. */
 static uint64_t installed_revision(const struct doctor *d, int server)
 {
@@ -186,7 +170,7 @@ static uint64_t installed_revision(const struct doctor *d, int server)
 static bool is_outdated(struct doctor *d, int server, const char *path)
 {
 	uint64_t digest = installed_revision(d, server);
-	return digest != 0 ? !revisions_include(path, digest) : lacks_crl(d, server, path);
+	return digest != 0 && !revisions_include(path, digest);
 }
 
 static void compare_revision(struct doctor *d, int server, const char *path)

@@ -22,12 +22,11 @@ static int read_stored(const struct app *a, struct pando *client, const struct l
 }
 
 /* What cannot be read here is left for the change itself to report. */
-static int run_once(
-	struct app *a, struct pando *client, struct layer_change *change, unsigned attempt)
+static int run_once(struct app *a, struct pando *client, struct layer_change *change, bool is_first)
 {
 	const char **stored = rt_calloc(change->count + 1, sizeof *stored);
 	struct layer *layers = NULL;
-	bool is_known = attempt == 0 && change->stored != NULL;
+	bool is_known = is_first && change->stored != NULL;
 	for (size_t i = 0; is_known && i < change->count; i++)
 		stored[i] = change->stored[i];
 	bool is_guarded = !change->is_plaintext &&
@@ -38,8 +37,8 @@ static int run_once(
 			r = exposure_fail(a, change->edits[i].layer, change->edits[i].key);
 	if (r == OK)
 		change->result = pando_settings_change_if(client, change->root, change->edits,
-			is_guarded && attempt < GUARD_ATTEMPTS ? stored : NULL, change->count,
-			change->who, change->why, (int)a->timeout_ms, &change->number);
+			is_guarded ? stored : NULL, change->count, change->who, change->why,
+			(int)a->timeout_ms, &change->number);
 	layers_free(layers);
 	rt_free(stored);
 	return r;
@@ -47,10 +46,11 @@ static int run_once(
 
 int layer_change_run(struct app *a, struct pando *client, struct layer_change *change)
 {
-	int r;
-	unsigned attempt = 0;
-	do
-		r = run_once(a, client, change, attempt);
-	while (r == OK && change->result == PANDO_BAD_VERSION && attempt++ < GUARD_ATTEMPTS);
-	return r;
+	for (int64_t deadline_ms = 0;;) {
+		int r = run_once(a, client, change, deadline_ms == 0);
+		if (r != OK || change->result != PANDO_BAD_VERSION)
+			return r;
+		if (!guard_may_retry(a, &deadline_ms))
+			return guard_fail_contended(a, change->root, "--plaintext");
+	}
 }

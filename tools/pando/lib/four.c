@@ -20,7 +20,7 @@
 enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 
 #define NO_RIGHT "is not executed because no role"
-#define NO_LOGIN "is not executed because it needs a " /* "session", from 0.12.0 */
+#define NO_LOGIN "is not executed because it needs a "
 #define OWN_SESSIONS "\nIts own sessions:\n"
 #define GRANT_RIGHT "as the super user, run `pando access grant monitor m /` and `pando access bind monitor "
 #define TLS_ALERT "\x15\x03" /* how such a record begins */

@@ -69,7 +69,6 @@ static struct run_record own_record(const struct last_run *run)
 	return own;
 }
 
-/* Release 0.6 needs the first three keys in this order. */
 static void format_record(struct out *o, const struct last_run *run, int status)
 {
 	struct run_record own = own_record(run);

@@ -31,8 +31,8 @@ struct run_record {
 	int64_t fired_ms, succeeded_ms;
 	bool finished, failed, is_hidden;
 	char host[HOST_NAME_MAX + 1];
-	/* These tell two jobs apart. Release 0.6 leaves the checksum empty, and so does a run by hand, whose host
-	 * and command need not be those of the firing. */
+	/* These tell two jobs apart. A run by hand leaves the checksum empty, since its host and command need not
+	 * be those of the firing. */
 	char program[NAME_MAX + 1], checksum[8];
 };
 

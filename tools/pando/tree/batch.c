@@ -2,7 +2,7 @@
 
 #include "common/text/key_spelling.h"
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/lib/tree/container.h"
+#include "tools/pando/lib/tree/guarded_delete.h"
 #include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/write_rules.h"
 
@@ -52,6 +52,7 @@ struct attempt {
 	struct write_guard guard;
 	struct ask **targets; /* by step: the read for a set, while it is on its way */
 	size_t asked;         /* steps */
+	bool has_synced;
 };
 
 /* A condition on a key shows that the author has thought of its state. */
@@ -66,7 +67,8 @@ static bool may_break_lock(const struct batch *b, const struct step *step)
 }
 
 /* Sets step->refusal if a lock is in the way. */
-static int check_lock(struct attempt *t, struct step *step, enum write_kind write, size_t *ret_seen)
+static int check_lock(
+	struct attempt *t, struct step *step, enum write_kind write, struct subtree_check *ret)
 {
 	struct holder_check check = { 0 };
 	int r = may_break_lock(t->batch, step)
@@ -74,25 +76,41 @@ static int check_lock(struct attempt *t, struct step *step, enum write_kind writ
 			: OK;
 	step->refusal = check.refusal;
 	step->refusal_status = BAD_VERSION;
-	*ret_seen = check.seen;
+	*ret = check.subtree;
 	return r;
+}
+
+static struct guarded_set set_of(const struct step *step)
+{
+	return (struct guarded_set){ step->path, rt_slice_of(step->data, step->node.data_len),
+		step->version, step->is_plaintext };
+}
+
+/* Sends the reads that the sets from this step on need. */
+static void read_ahead(struct attempt *t, size_t at)
+{
+	const struct batch *b = t->batch;
+	for (; t->asked < b->n && t->asked < at + READS_AHEAD; t->asked++) {
+		const struct guarded_set set = set_of(&b->steps[t->asked]);
+		if (!is(&b->steps[t->asked], "set") || !guard_needs_read(&t->guard, &set))
+			continue;
+		if (!t->has_synced)
+			ask_free(set_sync(t->app));
+		t->has_synced = true;
+		t->targets[t->asked] = set_read_target(t->app, set.path);
+	}
 }
 
 static int add_set(struct attempt *t, struct step *step)
 {
-	const struct batch *b = t->batch;
-	size_t at = (size_t)(step - b->steps), seen;
-	if (t->asked == 0)
-		set_sync(t->app);
-	for (; t->asked < b->n && t->asked < at + READS_AHEAD; t->asked++)
-		if (is(&b->steps[t->asked], "set"))
-			t->targets[t->asked] = set_read_target(t->app, b->steps[t->asked].path);
-	const struct guarded_set set = { step->path, rt_slice_of(step->data, step->node.data_len),
-		step->version, step->is_plaintext };
+	size_t at = (size_t)(step - t->batch->steps);
+	read_ahead(t, at);
+	const struct guarded_set set = set_of(step);
 	struct set_verdict verdict;
+	struct subtree_check unused;
 	int r = set_decide(t->app, t->targets[at], &t->guard, &set, &verdict);
 	t->targets[at] = NULL;
-	r = r ?: check_lock(t, step, WRITE_SET, &seen);
+	r = r ?: check_lock(t, step, WRITE_SET, &unused);
 	if (r == OK && step->refusal == NULL && verdict.exposes_secret) {
 		step->refusal = exposure_text(step->path, verdict.property);
 		step->refusal_status = FAILED;
@@ -100,25 +118,22 @@ static int add_set(struct attempt *t, struct step *step)
 	if (r != OK || step->refusal != NULL)
 		return r;
 	pando_multi_set(t->multi, step->path, set.data.p, set.data.len, verdict.version);
-	if (verdict.persists)
-		container_amend(t->multi, step->path);
-	step->persists = verdict.persists;
+	set_add_guard(t->multi, step->path, &verdict);
+	step->set = verdict;
 	step->is_retried = verdict.is_retried;
 	return OK;
 }
 
 static int add_delete(struct attempt *t, struct step *step)
 {
-	size_t seen;
+	struct subtree_check subtree;
 	int r = check_lock(
-		t, step, step->is_recursive ? WRITE_DELETE_SUBTREE : WRITE_DELETE, &seen);
+		t, step, step->is_recursive ? WRITE_DELETE_SUBTREE : WRITE_DELETE, &subtree);
 	if (r != OK || step->refusal != NULL)
 		return r;
-	unsigned limit = step->is_recursive ? guard_delete_limit(&t->guard, step->path, seen) : 0;
-	step->is_retried = limit != 0 && (step->limit == 0 || limit < step->limit);
 	if (step->is_recursive)
-		pando_multi_delete_recursive(
-			t->multi, step->path, step->is_retried ? limit : step->limit);
+		step->is_retried = subtree_add_delete(t->multi, step->path, step->limit,
+			guard_delete(&t->guard, step->path, subtree));
 	else
 		pando_multi_delete(t->multi, step->path, step->version);
 	guard_note_delete(&t->guard, step->path);
@@ -144,7 +159,8 @@ static int add_step(struct attempt *t, struct step *step)
 	int r = OK;
 	rt_free(step->refusal);
 	step->refusal = NULL;
-	step->persists = step->is_retried = false;
+	step->set = (struct set_verdict){ 0 };
+	step->is_retried = false;
 	if (is(step, "if"))
 		condition_add(&step->condition, m);
 	else if (is(step, "create"))
@@ -170,9 +186,9 @@ static int add_step(struct attempt *t, struct step *step)
 	return r;
 }
 
-static int run_once(struct app *a, struct batch *b, unsigned attempt, struct ask **ret)
+static int run_once(struct app *a, struct batch *b, struct ask **ret)
 {
-	struct attempt t = { a, b, pando_multi_new(a->main.client), { .attempt = attempt },
+	struct attempt t = { a, b, pando_multi_new(a->main.client), guard_begin(a),
 		.targets = rt_calloc(b->n, sizeof(struct ask *)) };
 	int r = OK;
 	for (size_t i = 0; r == OK && i < b->n; i++) {
@@ -214,22 +230,31 @@ const struct step *batch_failed_step(
 	return NULL;
 }
 
-static bool has_lost_race(const struct batch *b, const struct ask *k)
+static bool has_lost_race(const struct step *step, int result)
 {
-	int result;
-	const struct step *step = k->result != PANDO_OK ? batch_failed_step(b, k->reply, &result)
-							: NULL;
-	return step != NULL && step->is_retried &&
-	       (result == PANDO_BAD_VERSION || result == PANDO_NOT_EMPTY);
+	if (!step->is_recursive)
+		return step->is_retried && result == PANDO_BAD_VERSION;
+	return result == PANDO_NEW_OWNER || (step->is_retried && result == PANDO_NOT_EMPTY);
 }
 
 int batch_run(struct app *a, struct batch *b, struct ask **ret)
 {
-	for (unsigned attempt = 0;; attempt++) {
+	for (int64_t deadline_ms = 0;;) {
 		ask_free(*ret);
 		*ret = NULL;
-		int r = run_once(a, b, attempt, ret);
-		if (r != OK || !has_lost_race(b, *ret))
+		int result, r = run_once(a, b, ret);
+		const struct step *failed = r == OK && (*ret)->result != PANDO_OK
+						    ? batch_failed_step(b, (*ret)->reply, &result)
+						    : NULL;
+		struct step *step = failed != NULL ? &b->steps[failed - b->steps] : NULL;
+		if (step != NULL && result == PANDO_IS_SECRET) {
+			step->refusal = exposure_text(step->path, "");
+			step->refusal_status = FAILED;
+		}
+		if (step == NULL || !has_lost_race(step, result))
 			return r;
+		if (!guard_may_retry(a, &deadline_ms))
+			return guard_fail_contended(
+				a, step->path, step->is_recursive ? "--force" : "--plaintext");
 	}
 }

@@ -2,6 +2,7 @@
 #ifndef PANDO_TOOL_BATCH_H
 #define PANDO_TOOL_BATCH_H
 
+#include "common/write_guard/write_guard.h"
 #include "tools/pando/tree/condition.h"
 
 /* One line that holds an operation or a condition. It owns what it points to, except for its verb. */
@@ -22,8 +23,8 @@ struct step {
 	/* The guards' verdict. In a branch, which may not run, a refused step is sent as a check that fails. */
 	char *refusal;
 	enum status refusal_status;
-	bool persists;
-	bool is_retried; /* if its version or limit fails, which is the guard's */
+	struct set_verdict set;
+	bool is_retried; /* if its condition fails, which is the guard's */
 };
 
 /* Starts zeroed. */

@@ -281,12 +281,14 @@ static int step_failed(struct app *a, const struct step *step, int result)
 	if (step->refusal != NULL)
 		return step_refuse(a, step);
 	text_of_result(a, result, path, why, sizeof why);
-	if (result == PANDO_NO_AUTH && step->persists)
+	if (set_is_refused_container(result, &step->set)) {
 		snprintf(why, sizeof why, "%s" CONTAINER_NEEDS CONTAINER_PERMISSIONS, path);
-	else if (result == PANDO_NOT_EMPTY && step->is_recursive)
+		result = PANDO_NO_AUTH;
+	} else if (result == PANDO_NOT_EMPTY && step->is_recursive) {
 		snprintf(why, sizeof why, "%s: " SUBTREE_TOO_LARGE, path);
-	else if (result == PANDO_NODE_EXISTS && strcmp(step->verb, "check") == 0)
+	} else if (result == PANDO_NODE_EXISTS && strcmp(step->verb, "check") == 0) {
 		snprintf(why, sizeof why, "%s: the node exists", path);
+	}
 	return app_fail(a, status_of(result), "line %d: %s %s; nothing was applied", step->line,
 		step->verb, why);
 }

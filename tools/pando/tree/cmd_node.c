@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/shell.h"
@@ -11,6 +12,7 @@
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/secrets/secrets.h"
+#include "tools/pando/lib/tree/guarded_delete.h"
 #include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/put.h"
@@ -479,25 +481,6 @@ static void show_path(struct out *o, const char *path)
 	js_end(o);
 }
 
-/* The paths of a subtree, in one buffer, each behind the other with its zero. */
-static int collect(
-	struct app *a, const char *path, bool may_miss, bool spares_locks, struct rt_buf *ret)
-{
-	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
-	const struct walk_node *n;
-	int r;
-	if (may_miss)
-		walk_may_miss(w);
-	rt_buf_init(ret, SIZE_MAX / 4);
-	/* A node that hides its Stat may be a leaf, which can be deleted. If not, the server refuses. */
-	while ((r = walk_next(w, &n)) == OK && n != NULL &&
-		(!walk_has_stat(n->stat) || (r = tree_whole(a, n)) == OK) &&
-		(!spares_locks || (r = write_spare_lock(a, path, n)) == OK))
-		rt_buf_put(ret, n->path, n->path_len + 1);
-	walk_free(w);
-	return r;
-}
-
 static int refuse_subtree(struct app *a, const struct call *c, const char *path, int result)
 {
 	if (result == PANDO_NO_NODE && call_has(c, 'f'))
@@ -509,7 +492,7 @@ static int refuse_subtree(struct app *a, const struct call *c, const char *path,
 	return app_refused(a, result, path);
 }
 
-/* Whether one transaction can delete the nodes that collect has found. */
+/* Whether one transaction can delete the nodes that subtree_collect has found. */
 static bool fits_transaction(const struct rt_buf *paths, unsigned limit)
 {
 	enum { NODES_MAX = 10000, PATH_BYTES_MAX = 4 << 20 }; /* see pando_delete_recursive */
@@ -523,66 +506,46 @@ static bool fits_transaction(const struct rt_buf *paths, unsigned limit)
 static int show_subtree(
 	struct app *a, const struct call *c, const char *path, bool atomic, unsigned limit)
 {
-	struct rt_buf paths;
-	int r = collect(a, path, call_has(c, 'f'), false, &paths);
+	AUTO(subtree_nodes_done) struct subtree_nodes nodes = { 0 };
+	int r = subtree_collect(a, path, call_has(c, 'f'), false, &nodes);
+	const struct rt_buf paths = nodes.paths;
 	if (r == OK && atomic && !fits_transaction(&paths, limit))
 		r = refuse_subtree(a, c, path, PANDO_NOT_EMPTY);
 	for (size_t at = 0; r == OK && at < paths.len; at += strlen((const char *)paths.p + at) + 1) {
 		show_path(&a->out, (const char *)paths.p + at);
 		out_pace(&a->out);
 	}
-	rt_buf_done(&paths);
 	return r;
 }
 
-/* It deletes only the nodes that it has seen, so a contender that joins later makes it fail. */
-static int delete_all(struct app *a, const struct call *c, const char *path, bool spares_locks)
+/* Says nothing of a refusal, but sets *ret_result. After a lost race it checks the subtree again. */
+static int delete_atomically(
+	struct app *a, const char *path, unsigned limit, struct subtree_check check, int *ret_result)
 {
-	struct rt_buf paths;
-	a->hint = "nothing of this subtree was deleted";
-	int r = collect(a, path, call_has(c, 'f'), spares_locks, &paths);
-	a->hint = NULL;
-	if (r == OK)
-		r = put_delete(a, &a->main, &paths);
-	rt_buf_done(&paths);
-	return r;
-}
-
-/* Says nothing of a refusal, but sets *ret_result. Updates *seen if the subtree has grown since it was checked. */
-static int delete_at_once(
-	struct app *a, const char *path, unsigned limit, size_t *seen, int *ret_result)
-{
-	for (struct write_guard guard = { 0 };; guard.attempt++) {
-		unsigned guarded = guard_delete_limit(&guard, path, *seen);
-		bool is_retried = guarded != 0 && (limit == 0 || guarded < limit);
-		struct ask *k = ask_new_quiet();
-		a->hint = "the subtree is either untouched or deleted whole; `count` tells which";
-		int r = ask_wait(a, k,
-			pando_delete_recursive_async(
-				a->main.client, path, is_retried ? guarded : limit, 0, ask_done, k),
-			path);
-		a->hint = NULL;
-		*ret_result = k->result;
-		ask_free(k);
-		if (*ret_result != PANDO_NOT_EMPTY || !is_retried)
-			return *ret_result != PANDO_OK ? OK : r;
-		r = write_check_holders(a, path, WRITE_DELETE_SUBTREE, seen);
+	for (int64_t deadline_ms = 0;;) {
+		int r = subtree_delete_at_once(a, path, limit, check, ret_result);
+		if (r != OK || *ret_result != PANDO_NEW_OWNER)
+			return r;
+		if (!guard_may_retry(a, &deadline_ms))
+			return guard_fail_contended(a, path, "--force");
+		r = write_check_holders(a, path, WRITE_DELETE_SUBTREE, &check);
 		if (r != OK)
 			return r;
 	}
 }
 
-/* In one request if that can be done; else, unless that was asked for, node by node. `seen` is from
- * write_check_holders, or 0. */
-static int delete_subtree(
-	struct app *a, const struct call *c, const char *path, unsigned limit, size_t seen)
+/* In one request if that can be done; else, unless that was asked for, node by node. `check` is from
+ * write_check_holders, or zeroed. */
+static int delete_subtree(struct app *a, const struct call *c, const char *path, unsigned limit,
+	struct subtree_check check)
 {
 	bool atomic = call_has(c, 'a') || limit != 0;
 	if (call_has(c, 'n'))
 		return show_subtree(a, c, path, atomic, limit);
 	if (!atomic && !link_has_transactions(&a->main))
-		return delete_all(a, c, path, seen != 0);
-	int result, r = delete_at_once(a, path, limit, &seen, &result);
+		return subtree_delete_stepwise(a, path, call_has(c, 'f'), check.is_guarded);
+	int result, r = atomic ? delete_atomically(a, path, limit, check, &result)
+			       : subtree_delete_at_once(a, path, 0, check, &result);
 	if (r != OK || result == PANDO_OK)
 		return r;
 	/* Going node by node would delete keys, and then fail. */
@@ -591,9 +554,9 @@ static int delete_subtree(
 	const struct keyspace *ks = keyspace_within(&a->main, path);
 	if (ks != NULL)
 		return app_refused(a, PANDO_BAD_ARGUMENTS, ks->root);
-	if (!atomic && (result == PANDO_NOT_EMPTY || result == PANDO_NO_AUTH ||
+	if (!atomic && (result == PANDO_NOT_EMPTY || result == PANDO_NEW_OWNER || result == PANDO_NO_AUTH ||
 			       result == PANDO_BAD_ARGUMENTS || result == PANDO_UNIMPLEMENTED))
-		return delete_all(a, c, path, seen != 0);
+		return subtree_delete_stepwise(a, path, call_has(c, 'f'), check.is_guarded);
 	return refuse_subtree(a, c, path, result);
 }
 
@@ -669,15 +632,15 @@ static int delete_(struct app *a, const struct call *c)
 		r = check_deletable(a, c, c->args[i]);
 	if (r == OK && call_has(c, 'r') && pando_features(a->main.client) & PANDO_COMMANDS)
 		r = warn_if_large(a, c);
-	size_t *seen = rt_calloc((size_t)c->n, sizeof *seen);
+	struct subtree_check *checks = rt_calloc((size_t)c->n, sizeof *checks);
 	for (int i = 0; r == OK && i < c->n && !call_has(c, 'f') && !call_has(c, 'n'); i++)
 		r = write_check_holders(a, c->args[i],
-			call_has(c, 'r') ? WRITE_DELETE_SUBTREE : WRITE_DELETE, &seen[i]);
+			call_has(c, 'r') ? WRITE_DELETE_SUBTREE : WRITE_DELETE, &checks[i]);
 	int first = r;
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (call_has(c, 'r'))
 			r = write_warn_of_key(a, c->args[i])
-				    ?: delete_subtree(a, c, c->args[i], limit, seen[i]);
+				    ?: delete_subtree(a, c, c->args[i], limit, checks[i]);
 		else
 			r = delete_one(a, c, c->args[i], version);
 		first = first ?: r;
@@ -687,7 +650,7 @@ static int delete_(struct app *a, const struct call *c)
 		else if (r != OK && left > 0)
 			app_warn(a, "%d more path%s not tried", left, left == 1 ? " was" : "s were");
 	}
-	rt_free(seen);
+	rt_free(checks);
 	return r == INTERRUPTED ? r : first;
 }
 

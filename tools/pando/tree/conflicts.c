@@ -88,7 +88,7 @@ static void on_replaced(struct pando *client, const struct pando_reply *reply, v
 	struct conflicts *c = goes_on(o, reply->result);
 	if (c == NULL)
 		return;
-	struct set_verdict verdict = item_verdict(o->own, false, reply, 0);
+	struct set_verdict verdict = item_verdict(c->app, o->own, false, reply);
 	c->exposed += verdict.exposes_secret;
 	if (verdict.exposes_secret && c->count++ < NAMED_MAX)
 		(void)exposure_fail(c->app, o->path, verdict.property);

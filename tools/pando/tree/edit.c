@@ -15,7 +15,6 @@
 #include "tools/pando/lib/job/run.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/secrets/secrets.h"
-#include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -110,7 +109,7 @@ static int save(
 	const char *path = c->args[0];
 	const struct pando_stat *old = node->stat;
 	const struct guarded_set set = { path, text, old->version, call_has(c, OPT_PLAINTEXT) };
-	const struct set_verdict verdict = set_verdict_on(&set, node, 0);
+	const struct set_verdict verdict = set_verdict_on(a, &set, node);
 	if (verdict.exposes_secret)
 		return exposure_fail(a, path, verdict.property);
 	struct pando_multi *m = pando_multi_new(a->main.client);
@@ -120,15 +119,13 @@ static int save(
 		pando_multi_set_key(m, path, text.p, text.len, old->version, NULL);
 	else
 		pando_multi_set(m, path, text.p, text.len, old->version);
-	if (verdict.persists)
-		container_amend(m, path);
+	set_add_guard(m, path, &verdict);
 	if (r == OK)
 		r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), path);
 	if (k->result == PANDO_BAD_VERSION || (r == OK && k->reply->number != 0))
 		r = refuse_conflict(a, path);
 	else if (k->result != PANDO_OK)
-		r = verdict.persists ? container_refused(a, k->result, path)
-				     : app_refused(a, k->result, path);
+		r = set_refused(a, k->result, path, &verdict);
 	pando_multi_free(m);
 	return r;
 }

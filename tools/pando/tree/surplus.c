@@ -63,7 +63,7 @@ int surplus_delete(struct surplus *s, uint64_t *count)
 		rt_buf_put(&paths, list.paths[i], strlen(list.paths[i]) + 1);
 		++*count;
 	}
-	return put_delete(s->app, &s->app->main, &paths);
+	return put_delete(s->app, &s->app->main, &paths, NULL, NULL);
 }
 
 void surplus_done(struct surplus *s)

@@ -267,8 +267,8 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 			from);
 	if (h.base.level < DISK_OLDEST_LEVEL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"server %u is at feature version %u: upgrade all members to 0.11.0 first, without an "
-			"entryLevel below 10, or stop them all and upgrade them together",
+			"server %u is at feature version %u: upgrade all members to 0.13.0 first, without an "
+			"entryLevel below 11, or stop them all and upgrade them together",
 			from, (unsigned)h.base.level);
 	if (dialled == MEMBER_ID_NONE && is_misdirected(a, &h))
 		return rt_err_set(ret_err, PANDO_EINVAL,

@@ -40,7 +40,7 @@ def rolling_upgrade(t):
     t.only_pandod()
     with t.ensemble(start=False) as e:
         for server in e:
-            server.own = {"entryLevel": "10"}  # as an older version has it
+            server.own = {"entryLevel": "12"}  # as an older version has it
             server.start()
         e.wait_whole()
         with Load(e) as load:
@@ -63,7 +63,7 @@ def rolling_upgrade(t):
             load.moves_on()
         e.wait_whole()
         load.judge(t)
-        wait_until(lambda: {server.metric("zk_pando_entry_level") for server in e} == {12}, "the new rules everywhere")
+        wait_until(lambda: {server.metric("zk_pando_entry_level") for server in e} == {13}, "the new rules everywhere")
 
 
 def flip_in_log(server, text):

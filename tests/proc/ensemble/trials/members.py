@@ -337,7 +337,7 @@ def versions(t):
     t.only_pandod()
     with t.ensemble(start=False) as e:
         for server in e:
-            server.own = {"entryLevel": "10"}
+            server.own = {"entryLevel": "11"}
             server.start()
         e.wait_whole()
 
@@ -349,11 +349,11 @@ def versions(t):
                 e.wait_whole()
                 load.moves_on()
         with Load(e) as load:
-            roll(list(e)[:2], "12")
-            t.eq({level(server) for server in e}, {10}, "one does not know the new rules")
-            roll(list(e)[:2], "10")
-            t.eq({level(server) for server in e}, {10}, "and all the way back")
-            roll(e, "12")
-            wait_until(lambda: {level(server) for server in e} == {12}, "the new rules everywhere")
+            roll(list(e)[:2], "13")
+            t.eq({level(server) for server in e}, {11}, "one does not know the new rules")
+            roll(list(e)[:2], "11")
+            t.eq({level(server) for server in e}, {11}, "and all the way back")
+            roll(e, "13")
+            wait_until(lambda: {level(server) for server in e} == {13}, "the new rules everywhere")
             load.moves_on()
         load.judge(t)

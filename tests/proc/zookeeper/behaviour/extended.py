@@ -32,8 +32,6 @@ def templates(t, s):
         t.eq(c.must("create", f"{root}/{place}", flags=3), f"{root}/{place}0000000002", "an ordinary sequential node")
         t.eq([c.call("create", root + "/x", flags=flags).err for flags in (256, 257, 258, 260)], [BADARGUMENTS] * 4,
              "its neighbours")
-    with t.server({"entryLevel": 10}) as old, old.client() as c:
-        t.eq(c.call("create", "/x", flags=259).err, BADARGUMENTS, "at feature version 10")
 
 
 @rule("containers: made by createContainer and by the flag, answered as create2 is")

@@ -96,19 +96,52 @@ void put_free(struct put *p)
 		rt_free(p);
 }
 
+struct deletion {
+	struct put_rest *rest;
+	uint64_t stayed;
+};
+
 /* Somebody else may delete there too. */
 static int gone(struct put_one *o, const struct pando_reply *reply)
 {
+	struct deletion *d = o->put->own;
+	/* The branch for another owner fails if the node is still there. */
+	bool has_new_owner = reply->result == PANDO_NODE_EXISTS;
+	if ((has_new_owner || reply->result == PANDO_NOT_EMPTY) && d->rest->is_allowed) {
+		d->stayed++;
+		return PANDO_OK;
+	}
 	if (reply->result == PANDO_NO_AUTH && o->put->status == OK)
 		o->put->status = app_refused_place(o->put->app, reply->result, o->path);
 	if (reply->result == PANDO_NOT_EMPTY && o->put->status == OK)
 		o->put->status = app_fail(o->put->app, NOT_EMPTY,
 			"%s has children that are new, or hidden from you; stop its writers", o->path);
+	if (has_new_owner && o->put->status == OK)
+		o->put->status = app_fail(o->put->app, BAD_VERSION,
+			"%s keeps changing its owner, and may be a lock; stop its writers, or add --force",
+			o->path);
 	return reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result;
 }
 
-int put_delete(struct app *a, struct link *l, const struct rt_buf *paths)
+static int send_delete(struct put_one *o, int64_t owner)
 {
+	struct pando *client = o->put->link->client;
+	if (owner == PUT_ANY_OWNER)
+		return pando_delete_async(client, o->path, PANDO_ANY_VERSION, 0, put_done, o);
+	struct pando_multi *m = pando_multi_new(client);
+	pando_multi_if(m, o->path, PANDO_FIELD_OWNER, PANDO_EQUAL, owner);
+	pando_multi_delete(m, o->path, PANDO_ANY_VERSION);
+	pando_multi_else(m);
+	pando_multi_check_absent(m, o->path);
+	int accepted = pando_multi_run_async(client, m, 0, put_done, o);
+	pando_multi_free(m);
+	return accepted;
+}
+
+int put_delete(struct app *a, struct link *l, const struct rt_buf *paths, const int64_t *owners,
+	struct put_rest *rest)
+{
+	struct deletion d = { rest ?: &(struct put_rest){ 0 }, 0 };
 	struct put *p = put_new(a, l);
 	struct bulk bulk;
 	uint64_t total = 0;
@@ -116,18 +149,21 @@ int put_delete(struct app *a, struct link *l, const struct rt_buf *paths)
 		total += paths->p[i] == '\0';
 	bulk_begin(&bulk, a, total, "nodes", "deleted");
 	p->judge = gone;
-	for (size_t end = paths->len; end > 0;) {
+	p->own = &d;
+	for (size_t end = paths->len, at = total; at-- > 0;) {
 		const char *last = memrchr(paths->p, 0, end - 1);
 		const char *one = last != NULL ? last + 1 : (const char *)paths->p;
 		struct put_one *o = put_begin(p, one, 0);
 		if (o == NULL)
 			break;
-		put_sent(o, pando_delete_async(l->client, one, PANDO_ANY_VERSION, 0, put_done, o));
+		put_sent(o, send_delete(o, owners != NULL ? owners[at] : PUT_ANY_OWNER));
 		end = (size_t)(one - (const char *)paths->p);
 		bulk_advance(&bulk, p->done);
 	}
 	int r = bulk_drain(&bulk, p, OK);
-	bulk.done = p->done;
+	bulk.done = p->done - d.stayed;
+	d.rest->deleted += bulk.done;
+	d.rest->is_left = d.stayed > 0;
 	put_free(p);
 	return bulk_end(&bulk, r, "repeat the command to go on%s",
 		link_is_pandod(l) ? ", or bring them back with `undo`" : "");

@@ -50,8 +50,18 @@ int put_end(struct put *p);
 /* Also while answers are missing. */
 void put_free(struct put *p);
 
+/* For a caller of put_delete that goes on with what is left. */
+struct put_rest {
+	bool is_allowed;  /* a node may stay, if it has new children or another owner */
+	bool is_left;     /* one has */
+	uint64_t deleted; /* in all calls */
+};
+#define PUT_ANY_OWNER INT64_MIN
+
 /* Deletes nodes whose paths stand in one buffer, each with its zero, in the order of a walk: from the end, so that
- * children go first. One that is gone already is fine. OK, or a status after a message. */
-int put_delete(struct app *a, struct link *l, const struct rt_buf *paths);
+ * children go first. One that is gone already is fine. Each must still have its owner in `owners`. That and `rest` may
+ * be NULL. OK, or a status after a message. */
+int put_delete(struct app *a, struct link *l, const struct rt_buf *paths, const int64_t *owners,
+	struct put_rest *rest);
 
 #endif

@@ -23,7 +23,7 @@ struct sent {
 	bool changed; /* a request that replaces something was needed */
 	bool other_data, other_acl;
 	struct set_verdict verdict; /* if the data differ */
-	unsigned attempt;           /* at setting them */
+	int64_t deadline_ms;        /* of guard_may_retry, once a set of them has lost a race */
 	bool is_held; /* in the destination, by a lock or a lease */
 	bool is_key; /* in the destination; it then has no counters to raise */
 	bool is_directory; /* of a keyspace, where a plain create cannot give it the open ACL */
@@ -91,12 +91,12 @@ struct item item_of_node(const struct walk_node *n)
 	return item;
 }
 
-struct set_verdict item_verdict(const struct item *item, bool is_plaintext,
-	const struct pando_reply *node, unsigned attempt)
+struct set_verdict item_verdict(const struct app *a, const struct item *item, bool is_plaintext,
+	const struct pando_reply *node)
 {
 	const struct guarded_set set = { item->path, rt_slice_of(item->data, item->data_len),
 		PANDO_ANY_VERSION, is_plaintext };
-	struct set_verdict verdict = set_verdict_on(&set, node, attempt);
+	struct set_verdict verdict = set_verdict_on(a, &set, node);
 	verdict.persists &= !item->container && item->ttl_ms == 0;
 	return verdict;
 }
@@ -123,6 +123,7 @@ static int send_key(struct put_one *o, const struct sent *s, enum stage stage)
 		pando_multi_if(m, o->path, PANDO_FIELD_OWNER, PANDO_EQUAL, 0);
 		pando_multi_set_key(
 			m, o->path, i->data, i->data_len, s->verdict.version, attributes);
+		set_add_guard(m, o->path, &s->verdict);
 	}
 	int accepted = pando_multi_run_async(c, m, 0, put_done, o);
 	pando_multi_free(m);
@@ -133,12 +134,12 @@ static int send_data(struct put_one *o, const struct sent *s)
 {
 	struct pando *c = o->put->link->client;
 	const struct item *i = &s->item;
-	if (!s->verdict.persists)
+	if (!s->verdict.persists && !s->verdict.is_in_server)
 		return pando_set_async(
 			c, o->path, i->data, i->data_len, s->verdict.version, 0, put_done, o);
 	struct pando_multi *m = pando_multi_new(c);
 	pando_multi_set(m, o->path, i->data, i->data_len, s->verdict.version);
-	container_amend(m, o->path);
+	set_add_guard(m, o->path, &s->verdict);
 	int accepted = pando_multi_run_async(c, m, 0, put_done, o);
 	pando_multi_free(m);
 	return accepted;
@@ -289,9 +290,10 @@ static int examined(
 		enum node_class class = tree_class(o->put->link, o->path, r->stat);
 		s->is_held = node_is_held(class);
 		s->other_data = !item_has_data(&s->item, r->data, r->data_len);
-		s->verdict = item_verdict(&s->item, t->is_plaintext, r, s->attempt);
+		s->verdict = item_verdict(t->app, &s->item, t->is_plaintext, r);
 		if (class != NODE_LOCKED && !item_has_mode(&s->item, r->stat, both_reveal) &&
-			!(s->other_data && s->verdict.persists) && s->attempt == 0)
+			!(s->other_data && s->verdict.persists && r->stat->container) &&
+			s->deadline_ms == 0)
 			losses_add(t->losses, LOSS_MODE, o->path);
 		return next(o, s, s->item.has_flags ? COMPARE_FLAGS : COMPARE_ACL);
 	}
@@ -321,11 +323,13 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 		return next(o, s, s->stage);
 	}
 	if (s->stage == SET_DATA && r->result == PANDO_BAD_VERSION) {
-		s->attempt++;
-		return next(o, s, COMPARE_DATA);
+		if (guard_may_retry(t->app, &s->deadline_ms))
+			return next(o, s, COMPARE_DATA);
+		o->put->status = guard_fail_contended(t->app, o->path, "--plaintext");
 	}
-	if (s->stage == SET_DATA && r->result == PANDO_NO_AUTH && s->verdict.persists)
-		o->put->status = container_refused(t->app, r->result, o->path);
+	if (s->stage == SET_DATA &&
+		(r->result == PANDO_IS_SECRET || set_is_refused_container(r->result, &s->verdict)))
+		o->put->status = set_refused(t->app, r->result, o->path, &s->verdict);
 	if (s->stage == RAISE)
 		return raised(o, s, t, r);
 	if (s->stage == CREATE && r->result == PANDO_OK) {

@@ -37,8 +37,8 @@ bool item_has_data(const struct item *item, const void *data, size_t len);
 /* Whether they hold an encrypted value, which is bound to its path. */
 bool item_has_secret(const struct item *item);
 /* The guard's verdict on giving its data to this node. */
-struct set_verdict item_verdict(const struct item *item, bool is_plaintext,
-	const struct pando_reply *node, unsigned attempt);
+struct set_verdict item_verdict(const struct app *a, const struct item *item, bool is_plaintext,
+	const struct pando_reply *node);
 /* Whether a node with this Stat is of the item's kind. both_reveal: both sides show containers and TTLs. */
 bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool both_reveal);
 

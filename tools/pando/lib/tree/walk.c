@@ -32,8 +32,8 @@ enum {
 };
 
 enum { NAMES_PER_ANSWER = 32 };
-/* Pages leave an index in the server, and in releases up to 0.10.0 that can make the tree full. */
-enum { UNPAGED_CHILDREN_MAX = 1000000 };
+/* A wider listing would outweigh the whole window. */
+enum { UNPAGED_CHILDREN_MAX = WINDOW * NAMES_PER_ANSWER };
 
 struct entry {
 	const char *name;

@@ -6,7 +6,9 @@
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/confirm.h"
+#include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/walk_auto.h"
@@ -118,6 +120,8 @@ int write_examine_holders(
 			!keyspaces_are_hidden(&a->main)))
 		return r;
 	struct holders h = { 0 };
+	/* Replies come in order, so this one's zxid is no later than anything that the walk sees. */
+	AUTO(ask_freep) struct ask *sync = is_recursive ? set_sync(a) : NULL;
 	r = find_holders(a, path, is_recursive ? WALK_ALL_DEPTHS : 0, asks, &h);
 	bool is_in_use = h.lock != NULL || (is_recursive && h.owned != NULL);
 	char *objection = r == OK && h.lock != NULL ? objection_text(&h, write, asks) : NULL;
@@ -131,21 +135,24 @@ int write_examine_holders(
 			(unsigned long long)h.owner);
 	if (r == OK && is_in_use && asks)
 		r = confirm(a, write == WRITE_SET ? "Change it anyway?" : "Delete it anyway?");
-	*ret = (struct holder_check){ asks ? NULL : objection, is_in_use ? 0 : h.seen };
+	ret->refusal = asks ? NULL : objection;
+	if (r == OK && is_recursive && !is_in_use)
+		ret->subtree = (struct subtree_check){ true, sync->reply->zxid, h.seen };
 	rt_free(asks ? objection : NULL);
 	rt_free(h.lock);
 	rt_free(h.owned);
 	return r;
 }
 
-int write_check_holders(struct app *a, const char *path, enum write_kind write, size_t *ret_seen)
+int write_check_holders(
+	struct app *a, const char *path, enum write_kind write, struct subtree_check *ret_subtree)
 {
 	struct holder_check check;
 	int r = write_examine_holders(a, path, write, &check);
 	if (check.refusal != NULL)
 		r = app_fail(a, BAD_VERSION, "%s", check.refusal);
-	if (ret_seen != NULL)
-		*ret_seen = check.seen;
+	if (ret_subtree != NULL)
+		*ret_subtree = check.subtree;
 	rt_free(check.refusal);
 	return r;
 }

@@ -17,14 +17,14 @@ struct ask *node_class_begin(struct app *a, const struct walk_node *n);
 enum write_kind { WRITE_SET, WRITE_DELETE, WRITE_DELETE_SUBTREE };
 struct holder_check {
 	char *refusal; /* the message, if a lock is in the way and nobody can be asked; for rt_free */
-	size_t seen;   /* for guard_delete_limit; 0 if the user has accepted what is in the way */
+	struct subtree_check subtree; /* zeroed if the user has accepted what is in the way */
 };
 /* Looks whether a lock or a running client is in the way of a write, and if so asks the user, if there is one. */
 [[nodiscard]] int write_examine_holders(
 	struct app *a, const char *path, enum write_kind write, struct holder_check *ret);
-/* The same, and reports the refusal: OK if the write may go ahead. ret_seen may be NULL. */
+/* The same, and reports the refusal: OK if the write may go ahead. ret_subtree may be NULL. */
 [[nodiscard]] int write_check_holders(
-	struct app *a, const char *path, enum write_kind write, size_t *ret_seen);
+	struct app *a, const char *path, enum write_kind write, struct subtree_check *ret_subtree);
 /* The same for one node of a subtree that is deleted node by node. It never asks. */
 [[nodiscard]] int write_spare_lock(struct app *a, const char *top, const struct walk_node *n);
 /* Reports that a delete has found children, and advises -r only if they are no lock that is in use. */

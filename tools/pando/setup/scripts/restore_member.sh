@@ -87,14 +87,10 @@ member_check() {
 	[ "${id:-$1}" = "$1" ] || die "this host is server $id, and not server $1; correct its line in ensemble.conf"
 }
 
-# The planner has chosen the members. A host may still have a release that does not compare them with the backup's.
-new_members() { pandod --help | grep -om1 -e --new-members || :; }
-
 try_restore() {
 	rm -rf "$scratch/trial"
-	# shellcheck disable=SC2046 # one word or none
 	with_key "$stage/keys" pandod -c $conf --set "dataDir=$scratch/trial" --set "dataLogDir=$scratch/trial" \
-		${id:+--id "$id"} --restore "$source" $(new_members) "$@"
+		${id:+--id "$id"} --restore "$source" --new-members "$@"
 }
 
 # member_try PATH UPLOAD OPTION...: restores into a scratch directory. Only pandod can verify the rows, and only this
@@ -159,8 +155,7 @@ member_quarantine() {
 member_restore() {
 	find_source "$1"
 	shift
-	# shellcheck disable=SC2046 # one word or none
-	with_key "$stage/keys" pandod -c $conf --restore "$source" $(new_members) "$@" || die "$output"
+	with_key "$stage/keys" pandod -c $conf --restore "$source" --new-members "$@" || die "$output"
 	echo "$output" | sed '/^start this server first/d'
 }
 
