@@ -215,7 +215,7 @@ enum past_action {
 	PAST_KEEP_ACL, /* in an undo: it is newer than its parent's ACL, and has inherited that */
 	/* A conflict: a session has locked the key. The plan runs only if the user says to skip it. */
 	PAST_SKIP_HELD,
-	PAST_SKIP_REOPEN, /* a conflict too: its old ACL gives everybody more than its present one */
+	PAST_SKIP_REOPEN, /* a conflict too: its old ACL gives somebody more than its present one */
 	PAST_ACTIONS
 };
 
@@ -223,8 +223,9 @@ struct past_step {
 	enum past_action action;
 	const char *path;
 	const struct pando_past_node *then, *now; /* one may be NULL */
+	const struct pando_past_node *parent; /* of a create, as it is now; NULL if the plan has not seen it */
 	bool follows_interim; /* an earlier step has given the node a temporary ACL */
-	bool inherits_acl;    /* a create: its old ACL is more open than its parent's is now */
+	bool inherits_acl;    /* a create: its old ACL gives what an ancestor has lost since */
 	bool narrows_acl;     /* likewise, but `then` keeps the identities that it names */
 	bool is_recorded;     /* it writes a layer of a configuration; see past_config.h */
 	/* For a create or a set. Clients fence with versions, so a deleted node must not start again at 0. */
@@ -278,12 +279,12 @@ enum past_plan_flag {
 	/* Those of `lock --once-within` below the root, or jobs would run twice. */
 	PAST_KEEPS_RUN_RECORDS = 4,
 	PAST_KEEPS_CLOSED = 8, /* see PAST_SKIP_REOPEN */
+	PAST_REVERSES_ACLS = 16, /* except, in an undo, where the author has set the ACL */
 };
 
-/* Whether the ACL gives everybody more than these permissions. */
-bool past_is_more_open(const struct pando_acl *acl, int perms);
-/* Makes a create give everybody no more than its parent, which gives `perms`. */
-void past_step_close(struct past_plan *plan, struct past_step *step, int perms);
+/* Gives the step a copy of `then` with an ACL of its own. Returns that: zeroed, with room for `count` entries and the
+ * end. The plan owns both. */
+struct pando_acl *past_step_new_acl(struct past_plan *plan, struct past_step *step, size_t count);
 /* Whether a plan gives the node its old type without replacing it. */
 bool past_can_persist(
 	unsigned flags, const struct pando_past_node *then, const struct pando_past_node *now);
@@ -306,6 +307,10 @@ static inline bool past_amends(const struct past_step *step)
  * or a lock delay, only the ACL is ever written. The nodes of a keyspace need their key_role. */
 void past_plan_init(struct past_plan *plan, const struct past_state *then,
 	const struct past_state *now, unsigned flags);
+/* Likewise, but PAST_KEEPS_CLOSED does not apply to a path for which `reopens` is true. */
+void past_plan_init_except(struct past_plan *plan, const struct past_state *then,
+	const struct past_state *now, unsigned flags, bool (*reopens)(void *arg, const char *path),
+	void *arg);
 void past_plan_done(struct past_plan *plan);
 /* Adds the steps and counters of a plan for a separate subtree. `sum` starts zeroed, and `part` must outlive it. */
 void past_plan_append(struct past_plan *sum, const struct past_plan *part);

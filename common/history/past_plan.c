@@ -28,7 +28,6 @@ struct entry {
 	bool resets_acl; /* although nothing else of it may be written */
 	/* Its old version, if the plan withholds that ACL. */
 	const struct pando_past_node *reopened;
-	const struct pando_acl *closed; /* the ACL that it, or a new node's parent, has instead */
 	bool has_left_child, has_wanted_child;
 	bool pinned;             /* it is ephemeral now, or has an ephemeral descendant */
 	bool blocked;            /* it is ephemeral now, or has an ephemeral ancestor */
@@ -43,6 +42,8 @@ struct entry {
 struct planner {
 	struct past_plan *plan;
 	unsigned flags;
+	bool (*reopens)(void *arg, const char *path); /* or NULL */
+	void *arg;
 	struct past_difference *diff;
 	struct entry *entries;
 	size_t count;
@@ -211,35 +212,15 @@ static bool is_kept_record(const struct planner *p, size_t i)
 	       strcmp(suffix, PAST_RUN_RECORD_SUFFIX) == 0;
 }
 
-bool past_is_more_open(const struct pando_acl *acl, int perms)
+struct pando_acl *past_step_new_acl(struct past_plan *plan, struct past_step *step, size_t count)
 {
-	return (acl_perms_of(acl, NULL) & ~perms) != 0;
-}
-
-/* Inheriting would drop an owner that the old ACL names. Without one, the owner had its rights as one of everybody. */
-void past_step_close(struct past_plan *plan, struct past_step *step, int perms)
-{
-	const struct pando_acl *old = step->then->acl;
-	if (!past_is_more_open(old, perms))
-		return;
-	size_t count = 0, owners = 0;
-	for (; old[count].scheme != NULL; count++)
-		owners += strcmp(old[count].scheme, "world") != 0 && old[count].perms & PANDO_ADMIN;
-	step->inherits_acl = owners == 0;
-	if (step->inherits_acl)
-		return;
 	struct past_interim *m = rt_calloc(1, sizeof *m + (count + 1) * sizeof *m->acl);
-	for (struct pando_acl *to = m->acl; old->scheme != NULL; old++) {
-		int kept = strcmp(old->scheme, "world") == 0 ? old->perms & perms : old->perms;
-		if (kept != 0)
-			*to++ = (struct pando_acl){ kept, old->scheme, old->id };
-	}
 	m->node = *step->then;
 	m->node.acl = m->acl;
 	m->next = plan->interims;
 	plan->interims = m;
 	step->then = &m->node;
-	step->narrows_acl = true;
+	return m->acl;
 }
 
 /* Plans as if the node had always had its present ACL, if the old one would open it. */
@@ -247,15 +228,14 @@ static void keep_closed(struct planner *p, size_t i)
 {
 	struct past_difference *d = &p->diff[i];
 	struct entry *e = &p->entries[i];
-	if (d->from != NULL && d->to == NULL && e->parent != NO_PARENT)
-		e->closed = p->entries[e->parent].closed;
 	if (!(p->flags & PAST_KEEPS_CLOSED) || d->from == NULL || d->to == NULL ||
 		d->to->acl == NULL || d->to->unreadable ||
-		!past_is_more_open(d->from->acl, acl_perms_of(d->to->acl, NULL)))
+		!(d->what & PAST_DIFF_ACL) || acl_within(d->from->acl, d->to->acl) ||
+		(p->reopens != NULL && p->reopens(p->arg, d->path)))
 		return;
 	struct past_interim *m = rt_calloc(1, sizeof *m);
 	m->node = *d->from;
-	m->node.acl = e->closed = d->to->acl;
+	m->node.acl = d->to->acl;
 	m->next = p->plan->interims;
 	p->plan->interims = m;
 	e->reopened = d->from;
@@ -400,9 +380,10 @@ static void add_step(struct planner *p, enum past_action action, size_t i)
 	*step = (struct past_step){ action, d->path, d->from, .now = d->to };
 	if (action != PAST_CREATE && action != PAST_SET_DATA)
 		return;
-	const struct pando_acl *closed = p->entries[i].closed;
-	if (action == PAST_CREATE && closed != NULL)
-		past_step_close(p->plan, step, acl_perms_of(closed, NULL));
+	size_t above = p->entries[i].parent;
+	if (above != NO_PARENT &&
+		rt_slice_is(path_parent(rt_slice_str(d->path)), p->diff[above].path))
+		step->parent = p->diff[above].to;
 	step->can_amend = can_amend(p->flags, d->from, action == PAST_CREATE ? NULL : d->to);
 	int32_t reached = sequence_reached(p, i), needed = sequence_needed(p, i);
 	step->sequence = reached > needed ? reached : needed;
@@ -452,19 +433,15 @@ static void add_interim(struct planner *p, size_t i)
 	size_t count = 0;
 	while (d->to->acl[count].scheme != NULL)
 		count++;
-	struct past_interim *m = rt_calloc(1, sizeof *m + (count + 1) * sizeof *m->acl);
+	add_step(p, PAST_SET_ACL, i);
+	struct pando_acl *acl =
+		past_step_new_acl(p->plan, &p->plan->steps[p->plan->step_count - 1], count);
 	for (size_t k = 0; k < count; k++) {
-		struct pando_acl *e = &m->acl[k];
+		struct pando_acl *e = &acl[k];
 		*e = d->to->acl[k];
 		e->perms &= acl_perms_of(d->from->acl, e) | ~PANDO_READ;
 		e->perms |= e->perms & PANDO_ADMIN ? WRITES : 0;
 	}
-	m->node = *d->from;
-	m->node.acl = m->acl;
-	m->next = p->plan->interims;
-	p->plan->interims = m;
-	add_step(p, PAST_SET_ACL, i);
-	p->plan->steps[p->plan->step_count - 1].then = &m->node;
 }
 
 static bool is_deleted_late(const struct planner *p, size_t i)
@@ -547,7 +524,14 @@ static void add_counter(struct planner *p, size_t i)
 void past_plan_init(struct past_plan *plan, const struct past_state *then,
 	const struct past_state *now, unsigned flags)
 {
-	struct planner p = { .plan = plan, .flags = flags };
+	past_plan_init_except(plan, then, now, flags, NULL, NULL);
+}
+
+void past_plan_init_except(struct past_plan *plan, const struct past_state *then,
+	const struct past_state *now, unsigned flags, bool (*reopens)(void *arg, const char *path),
+	void *arg)
+{
+	struct planner p = { .plan = plan, .flags = flags, .reopens = reopens, .arg = arg };
 	p.diff = past_diff(then, now, &p.count);
 	p.entries = rt_calloc(p.count + 1, sizeof *p.entries);
 	*plan = (struct past_plan){ 0 };
@@ -625,12 +609,12 @@ const char *past_step_reason(const struct past_step *step)
 			"it was created since, and keeps the ACL that it inherited; see `acl set -R`",
 		[PAST_SKIP_HELD] = "conflict: a session has locked it",
 		[PAST_SKIP_REOPEN] =
-			"conflict: it has been closed since, and its old ACL would reopen it",
+			"conflict: it has been closed to somebody since, and its old ACL would reopen it",
 	};
 	if (step->inherits_acl)
 		return "it gets its parent's ACL, since its old one is more open";
 	if (step->narrows_acl)
-		return "it gives everybody less than before, since its parent does";
+		return "it gives somebody less than before, since an ancestor does";
 	if (past_is_consumed(step))
 		return "it was moved here, and somebody has since deleted it or moved it on";
 	if (step->action == PAST_KEEP_PARENT && step->then == NULL)

@@ -23,7 +23,7 @@ struct past_subtree {
 };
 
 typedef void step_fn(struct past_restore *x);
-static step_fn read_subtree, survey, look_up_moves, cap_keys, try_next, write_next;
+static step_fn read_subtree, survey, look_up_moves, limit_access, try_next, write_next;
 
 static void need(struct past_restore *x, enum past_need what, step_fn *next)
 {
@@ -56,7 +56,8 @@ static unsigned plan_flags(const struct past_restore *x)
 {
 	return (has_system_nodes(x) ? PAST_HAS_SYSTEM_NODES : 0U) |
 	       (x->options.can_amend ? PAST_CAN_AMEND : 0U) |
-	       (x->options.is_undo || x->options.reopens ? 0U : PAST_KEEPS_CLOSED);
+	       (x->options.reopens ? 0U : PAST_KEEPS_CLOSED) |
+	       (x->options.is_undo ? PAST_REVERSES_ACLS : 0U);
 }
 
 static bool is_selected(const struct past_restore *x, const char *path)
@@ -105,7 +106,7 @@ static void drop_plan(struct past_restore *x)
 	past_survey_done(&x->survey);
 	past_config_done(&x->config);
 	past_moves_done(&x->moves);
-	past_ceiling_done(&x->ceiling);
+	past_access_done(&x->access);
 	past_trial_done(&x->trial);
 	x->verdict = (struct past_verdict){ 0 };
 	past_authors_done(&x->authors);
@@ -409,48 +410,46 @@ static void review(struct past_restore *x)
 	need(x, PAST_NEED_REVIEW, o->dry_run ? NULL : needs_trial ? try_next : write_next);
 }
 
-static void take_directory_change(struct past_restore *x, const struct pando_change *change)
+static void take_ancestor_change(struct past_restore *x, const struct pando_change *change)
 {
-	x->is_closed_since = true;
+	past_access_take(&x->access, change);
 }
 
-static void on_directory_changes(struct past_restore *x)
+static void on_ancestor_changes(struct past_restore *x)
 {
-	if (!x->is_closed_since && !x->read.is_incomplete && x->read.hidden_count == 0)
-		x->ceiling.perms = PANDO_ALL;
-	cap_keys(x);
+	if (x->read.is_incomplete || x->read.is_denied || x->read.hidden_count > 0)
+		past_access_assume(&x->access, x->world_perms);
+	limit_access(x);
 }
 
-/* A team may not read the ACL above its prefix, which is no sign that it has been closed. An undo brings back a key
- * that was opened on purpose, which it was if its directory has not changed since. */
-static void on_directory(struct past_restore *x)
+/* A team may not read the ACL above its prefix, which is no sign that it has been closed. */
+static void on_ancestor(struct past_restore *x)
 {
-	struct past_ceiling *c = &x->ceiling;
-	c->perms = x->result == PANDO_OK        ? x->world_perms
-		   : x->result == PANDO_NO_AUTH ? PANDO_ALL
-						: 0;
-	if (x->result == PANDO_NO_NODE && c->path[1] != '\0') {
-		c->path[path_parent(rt_slice_str(c->path)).len] = '\0';
-		need(x, PAST_NEED_ACL, on_directory);
-	} else if (x->options.is_undo && c->perms != PANDO_ALL) {
-		x->read = (struct past_read){ c->path, x->options.at, x->base, PAST_OF_NODE,
-			.is_survey = true };
-		x->take = take_directory_change;
-		x->is_closed_since = false;
-		need(x, PAST_NEED_CHANGES, on_directory_changes);
+	char *path = x->access.path;
+	if (x->result == PANDO_NO_NODE && path[1] != '\0') {
+		path[path_parent(rt_slice_str(path)).len] = '\0';
+		need(x, PAST_NEED_ACL, on_ancestor);
+	} else if (x->result == PANDO_OK && x->world_perms != PANDO_ALL) {
+		x->read = (struct past_read){ path, x->options.at, x->base, PAST_OF_NODE,
+			.with_values = true, .is_survey = true };
+		x->take = take_ancestor_change;
+		need(x, PAST_NEED_CHANGES, on_ancestor_changes);
 	} else {
-		cap_keys(x);
+		if (x->result != PANDO_OK && x->result != PANDO_NO_AUTH)
+			past_access_assume(&x->access, 0);
+		limit_access(x);
 	}
 }
 
-static void cap_keys(struct past_restore *x)
+static void limit_access(struct past_restore *x)
 {
-	if (x->options.reopens || !past_ceiling_next(&x->ceiling, &x->plan)) {
+	x->access.since_zxid = x->options.at;
+	if (x->options.reopens || !past_access_next(&x->access, &x->plan)) {
 		review(x);
 		return;
 	}
-	x->read = (struct past_read){ .path = x->ceiling.path };
-	need(x, PAST_NEED_ACL, on_directory);
+	x->read = (struct past_read){ .path = x->access.path };
+	need(x, PAST_NEED_ACL, on_ancestor);
 }
 
 static void take_record(struct past_restore *x, const struct pando_change *change)
@@ -462,7 +461,7 @@ static void read_records(struct past_restore *x)
 {
 	const char *history = past_config_next(&x->config, &x->plan);
 	if (history == NULL) {
-		cap_keys(x);
+		limit_access(x);
 		return;
 	}
 	x->read = (struct past_read){ history, x->options.at, x->base, .with_values = true,

@@ -9,7 +9,7 @@
 #ifndef PANDO_PAST_RESTORE_H
 #define PANDO_PAST_RESTORE_H
 
-#include "common/history/past_ceiling.h"
+#include "common/history/past_access.h"
 #include "common/history/past_moves.h"
 #include "common/history/past_survey.h"
 #include "common/history/past_txn.h"
@@ -29,7 +29,7 @@ struct past_restore_options {
 	bool is_undo;               /* a node that somebody else has changed since is a conflict */
 	struct past_extent *extent; /* of an undo by id; see past_restore_aim */
 	bool dry_run, force, atomic, skips_conflicts;
-	bool reopens;       /* old ACLs come back even where they give everybody more */
+	bool reopens;       /* old ACLs come back even where they give somebody more */
 	int64_t session_id; /* that makes the writes */
 	const char *author; /* for a configuration's history */
 	bool can_amend;     /* as far as the caller knows */
@@ -128,8 +128,7 @@ struct past_restore {
 	void (*take)(struct past_restore *x, const struct pando_change *change);
 	struct past_subtree *subtrees;
 	struct past_moves moves;
-	struct past_ceiling ceiling;
-	bool is_closed_since; /* the ceiling's directory may have been */
+	struct past_access access;
 	/* subtrees that are left out, because the nodes moved from there are gone */
 	struct past_places skipped;
 	struct past_trial trial;

@@ -479,6 +479,14 @@ static void add_counters(struct past_plan *plan, const struct item *items, size_
 	}
 }
 
+static bool reverses_acl(void *arg, const char *path)
+{
+	struct past_undo *undo = arg;
+	const struct past_track *track = track_of(undo, path, false);
+	return undo->flags & PAST_REVERSES_ACLS && track != NULL &&
+	       track->kinds & 1U << PANDO_CHANGE_ACL;
+}
+
 void past_undo_plan(struct past_undo *undo, const char *path, const struct past_state *then,
 	const struct past_state *now, struct past_plan *ret)
 {
@@ -498,7 +506,7 @@ void past_undo_plan(struct past_undo *undo, const char *path, const struct past_
 		if (items[i].target != NULL)
 			target.nodes[target.count++] = items[i].target;
 	}
-	past_plan_init(ret, &target, now, undo->flags);
+	past_plan_init_except(ret, &target, now, undo->flags, reverses_acl, undo);
 	if (ret->hidden == NULL) {
 		add_notes(ret, items, count);
 		add_counters(ret, items, count);

@@ -58,6 +58,15 @@ static inline int acl_perms_of(const struct pando_acl *list, const struct pando_
 	return perms;
 }
 
+/* Whether `other` gives everybody all the permissions that `list` does. */
+static inline bool acl_within(const struct pando_acl *list, const struct pando_acl *other)
+{
+	for (; list != NULL && list->scheme != NULL; list++)
+		if (list->perms & ~acl_perms_of(other, list))
+			return false;
+	return true;
+}
+
 /* Whether everybody who may read under `list` may read under `other` too. */
 static inline bool acl_readers_within(const struct pando_acl *list, const struct pando_acl *other)
 {

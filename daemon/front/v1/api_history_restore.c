@@ -733,12 +733,14 @@ static bool take_split(struct restore_call *s)
 
 void api_post_history_undo(struct http_request *req, void *arg)
 {
-	static const char *const known[] = { "id", "dry-run", "skip-conflicts", "split", "data",
-		NULL };
+	static const char *const known[] = { "id", "dry-run", "skip-conflicts", "reopen", "split",
+		"data", NULL };
 	struct restore_call *s = restore_new(req, arg, known, "undo");
 	if (s == NULL || !take_split(s))
 		return;
 	struct call *call = &s->search.history.call;
+	if (!call_flag(call, "reopen", &s->options.reopens))
+		return;
 	if (!past_id_parse(http_query(req, "id") ?: "", &s->id)) {
 		call_refuse(call, "?id must be an id from /v1/history/commands");
 		return;

@@ -427,7 +427,7 @@ paths:
         - name: reopen
           in: query
           schema: {type: boolean}
-          description: Also restore ACLs that give world:anyone more than the node, or a key's directory, has now.
+          description: Also restore ACLs that give somebody what the node, or its ancestor, has lost since.
         - name: if-unchanged-since
           in: query
           schema: {$ref: "#/components/schemas/Point"}
@@ -497,6 +497,10 @@ paths:
           in: query
           schema: {type: boolean}
           description: Leave the nodes that others have changed since. Otherwise they fail the undo with `changed`.
+        - name: reopen
+          in: query
+          schema: {type: boolean}
+          description: As for a restore. The undo of a change of an ACL does not need it.
         - $ref: "#/components/parameters/Idempotency-Key"
       responses:
         "200":

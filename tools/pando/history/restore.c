@@ -210,8 +210,7 @@ int restore_command(struct app *a, const struct call *c)
 	struct past_restore_options options = { .paths = c->args,
 		.path_count = 1,
 		.by = call_has(c, OPT_BY) ? &by : NULL,
-		.force = call_has(c, 'f'),
-		.reopens = call_has(c, OPT_REOPEN) };
+		.force = call_has(c, 'f') };
 	struct restore_run run = { a, c->args[0], .review = review };
 	const struct past_restore *x = &run.x;
 	int r = restore_check_path(a, run.name) ?: restore_read_author(a, c, &by);

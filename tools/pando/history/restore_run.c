@@ -438,6 +438,7 @@ int restore_run(struct restore_run *run, const struct call *c, struct past_resto
 	options.dry_run = call_has(c, 'n');
 	options.atomic = call_has(c, OPT_ATOMIC);
 	options.skips_conflicts = call_has(c, OPT_SKIP_CONFLICTS);
+	options.reopens = call_has(c, OPT_REOPEN);
 	options.session_id = pando_session_id(run->app->main.client);
 	options.author = config_author();
 	options.can_amend = pando_features(run->app->main.client) & PANDO_AMEND;
