@@ -207,6 +207,7 @@ pando_sources = files(
   'pando/tree/edit.c',
   'pando/tree/find.c',
   'pando/tree/follow.c',
+  'pando/tree/followed.c',
   'pando/tree/ls.c',
   'pando/tree/mirror.c',
   'pando/tree/new_parents.c',

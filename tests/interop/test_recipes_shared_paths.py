@@ -538,7 +538,7 @@ def test_revoking_other_clients(t, server):
         nodes = {recipe: first_node(client, path) for recipe, path in paths.items()}
         ids = {recipe: client.must("get", node)[0] for recipe, node in nodes.items()}
         for recipe, process in [(recipe, start(server, "revoke", path)) for recipe, path in paths.items()]:
-            says = {"latch": (1, "LeaderLatch"), "revocable": (0,)}.get(recipe, (0, "has not been released"))
+            says = {"latch": (1, "LeaderLatch"), "revocable": (0,)}.get(recipe, (1, "has not been released"))
             expect(t, outcome(process), *says)
             if recipe != "revocable":
                 t.eq(client.must("get", nodes[recipe])[0], ids[recipe], recipe + ": its id")

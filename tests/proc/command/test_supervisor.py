@@ -558,7 +558,7 @@ def test_a_process_of_another_user_keeps_the_lock(t, server):
                 "setpriv --reuid 65534 sh -c 'echo $$ $PPID; exec sleep 10000'; true",
                 prefix=("setpriv", "--bounding-set", "-kill")) as holder:
         worker, command = holder.pids()
-        Tool(t, server).fails(0, "has not been released", "revoke", "/user")
+        Tool(t, server).fails(1, "has not been released", "revoke", "/user")
         holder.says(f"cannot signal process {worker} (")
         holder.says("Operation not permitted")
         until("the command's end", lambda: not alive(command))

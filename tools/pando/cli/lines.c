@@ -105,6 +105,7 @@ int lines_next(struct app *a, struct lines *l, char **ret, size_t *ret_len)
 			len++;
 		if (len == have && l->end && have > 0) {
 			rt_buf_char(&l->buf, '\n');
+			l->is_unterminated = true;
 			continue;
 		}
 		if (len < have) {

@@ -12,6 +12,7 @@ struct lines {
 	struct rt_buf buf;
 	size_t at; /* where the next one begins in it */
 	bool end;
+	bool is_unterminated; /* the input has ended within the last line */
 	bool after_cr; /* the last line ended in CR, whose LF may still come */
 };
 

@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/history/history_query.h"
@@ -13,6 +14,7 @@
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/watching.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/lock_metrics.h"
 #include "tools/pando/locks/lock_view.h"
@@ -160,7 +162,35 @@ static void on_revoked(struct pando *c, int result, void *arg)
 
 static bool is_revocable(const char *node) { return rc_place_of(node).mark != RC_OTHER; }
 
-static int report_revocation(struct app *a, struct pando *t, const char *node, int result)
+/* OK once the node is gone, or a status after a message. */
+static int await_release(struct app *a, const char *node, int64_t deadline_ms)
+{
+	for (;;) {
+		struct waiter *w = waiter_new(a, node, true);
+		AUTO(ask_freep) struct ask *k = ask_new_quiet();
+		int r = ask_wait(a, k,
+			pando_exists_async(a->main.client, node, waiter_watch(w), 0, ask_done, k), node);
+		int stop = OK;
+		for (int64_t left_ms; r == OK && stop == OK && !w->fired &&
+				      (left_ms = deadline_ms - app_now()) > 0;)
+			stop = app_turn(a, (int)left_ms, -1);
+		bool has_changed = w->fired;
+		waiter_free(w);
+		if (k->result == PANDO_NO_NODE)
+			return OK;
+		if (r != OK)
+			return k->result != PANDO_OK ? app_refused(a, k->result, node) : r;
+		if (stop != OK)
+			return app_stopped(a, stop);
+		if (!has_changed)
+			return app_fail(a, FAILED,
+				"%s has not been released: its program is still stopping, or ignores the request, "
+				"as kazoo and Curator's elections do; stop such a program, or raise --timeout",
+				node);
+	}
+}
+
+static int report_revocation(struct app *a, const char *node, int result, int64_t deadline_ms)
 {
 	if (!is_revocable(node))
 		return app_fail(a, FAILED,
@@ -178,17 +208,13 @@ static int report_revocation(struct app *a, struct pando *t, const char *node, i
 			node);
 	if (result != PANDO_OK && result != PANDO_NO_NODE)
 		return app_refused(a, result, node);
-	if (pando_exists(t, node, NULL, (int)a->timeout_ms, NULL) != PANDO_NO_NODE)
-		app_warn(a,
-			"%s has not been released: its program is still stopping, or ignores the request, "
-			"as Curator's and kazoo's elections do; stop such a program instead",
-			node);
-	return OK;
+	return app_interrupted() ? OK : await_release(a, node, deadline_ms);
 }
 
 /* All at once, since each may take the whole wait. A signal must not end that before the ids are back. */
 static int revoke_all(struct app *a, const struct pando_holders *who)
 {
+	int64_t deadline_ms = app_now() + a->timeout_ms;
 	struct pando *t;
 	int r = threaded_open(a, &t);
 	if (r != OK)
@@ -210,7 +236,7 @@ static int revoke_all(struct app *a, const struct pando_holders *who)
 		left -= sem_wait(&ended) == 0;
 	r = app_interrupted() ? INTERRUPTED : OK;
 	for (size_t i = 0; i < who->held; i++)
-		r = report_revocation(a, t, who->holders[i].node, all[i].result) ?: r;
+		r = report_revocation(a, who->holders[i].node, all[i].result, deadline_ms) ?: r;
 	sem_destroy(&ended);
 	rt_free(all);
 	pando_close(t);

@@ -3,13 +3,17 @@
 #include "common/history/past_rule.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/tree/followed.h"
 
 void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool deletes_all)
 {
 	bool is_whole_tree = strcmp(path, "/") == 0 && *link_chroot(&a->main) == '\0';
-	b->app = is_whole_tree && !deletes_all ? a : NULL;
+	b->app = is_whole_tree ? a : NULL;
+	b->deletes_all = deletes_all;
 	rt_set_init(&b->seen.set);
 	rt_set_init(&b->reported.set);
+	if (b->app != NULL)
+		followed_read(a, &b->seen);
 }
 
 void bystanders_done(struct bystanders *b)
@@ -37,14 +41,20 @@ void bystanders_see(struct bystanders *b, const char *path)
 	if (b->app == NULL)
 		return;
 	AUTO(rt_freep) char *top = past_is_system_node(path) ? rt_strdup(path) : top_of(path);
-	if (top != NULL)
-		path_set_add(&b->seen, top);
+	if (top == NULL || path_set_has(&b->seen, top))
+		return;
+	path_set_add(&b->seen, top);
+	if (b->is_following && !past_is_system_node(top)) {
+		followed_add(b->app, top, !b->has_recorded);
+		b->has_recorded = true;
+	}
 }
 
 bool bystanders_have(struct bystanders *b, const char *path)
 {
-	AUTO(rt_freep)
-	char *top = b->app != NULL && !path_set_has(&b->seen, path) ? top_of(path) : NULL;
+	if (b->app == NULL || b->deletes_all || path_set_has(&b->seen, path))
+		return false;
+	AUTO(rt_freep) char *top = top_of(path);
 	bool is_other = top != NULL && !path_set_has(&b->seen, top);
 	if (is_other && !path_set_has(&b->reported, top)) {
 		path_set_add(&b->reported, top);

@@ -1,5 +1,6 @@
 /* The other applications at the destination of an import of the whole tree: the children of the root that the import
- * has never seen in its source, with their descendants and quotas. They are no part of the copy. */
+ * has never seen in its source, nor has an earlier --follow, with their descendants and quotas. They are no part of the
+ * copy. */
 #ifndef PANDO_TOOL_BYSTANDERS_H
 #define PANDO_TOOL_BYSTANDERS_H
 
@@ -7,8 +8,10 @@
 #include "tools/pando/lib/tree/path_set.h"
 
 struct bystanders {
-	struct app *app; /* NULL if there can be none */
+	struct app *app; /* NULL unless the import is of the real root */
+	bool deletes_all;
 	struct path_set seen, reported;
+	bool is_following, has_recorded; /* the caller sets the first, to have what it sees recorded */
 };
 
 /* There are none unless the import's path is the destination's real root, and the user has not asked to delete what

@@ -1,5 +1,6 @@
 /* dump and load: a subtree as lines of JSON, and back. */
 #include <jansson.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,9 +24,8 @@ enum { OPT_PARTIAL = OPT_LONG, OPT_ALLOW_CHANGES = OPT_LONG + 50 };
 
 /* ---- dump ---- */
 
-static int dump_line(struct app *a, const struct walk_node *n, bool plain)
+static int dump_line(struct app *a, struct out *o, const struct walk_node *n, bool plain)
 {
-	struct out *o = &a->out;
 	const struct keyspace *ks = keyspace_of(&a->main, n->path);
 	bool is_root = ks != NULL && strcmp(ks->root, n->path) == 0;
 	int64_t revision = -1;
@@ -78,6 +78,23 @@ static void mark_incomplete(struct out *o)
 	js_end(o);
 }
 
+/* Writes most of `held` to `o`, and always stops within a line, so that a dump that is killed is no valid dump. A pipe
+ * takes each piece whole or not at all. Returns as out_flush does. */
+static int pass_torn(struct out *o, struct rt_buf *held)
+{
+	size_t at = 0;
+	while (o->error == 0 && held->len - at > PIPE_BUF) {
+		size_t end = at + PIPE_BUF;
+		while (held->p[end - 1] == '\n' || held->p[end] == '\n')
+			end--;
+		out_bytes(o, held->p + at, end - at);
+		(void)out_flush(o);
+		at = end;
+	}
+	rt_buf_drop(held, at);
+	return o->error != 0 ? -1 : 0;
+}
+
 static int dump(struct app *a, const struct call *c)
 {
 	bool plain = call_has(c, 'p'), ephemerals = call_has(c, 'e');
@@ -88,10 +105,13 @@ static int dump(struct app *a, const struct call *c)
 	const struct walk_node *n;
 	struct progress p;
 	uint64_t count = 0, doubtful = 0;
+	struct out held;
+	out_init(&held, -1);
+	struct out *o = a->out.terminal ? &a->out : &held;
 	a->hint = "the dump is incomplete";
 	progress_begin(&p, a, "dump", 0);
 	while (hidden == OK && (r = snapshot_next(snapshot, &n)) == OK && n != NULL &&
-		out_pace(&a->out) == 0) {
+		(o == &held ? pass_torn(&a->out, &held.buf) : out_pace(o)) == 0) {
 		if (!ephemerals && tree_may_be_locked(&a->main, n) && doubtful++ == 0)
 			app_warn(a,
 				"%s: this and other locked or leased keys are left out; to copy Consul's, "
@@ -101,7 +121,7 @@ static int dump(struct app *a, const struct call *c)
 			continue;
 		hidden = tree_readable(a, n);
 		if (hidden == OK)
-			hidden = dump_line(a, n, plain);
+			hidden = dump_line(a, o, n, plain);
 		count += hidden == OK;
 		if (!a->out.terminal)
 			progress_show(&p, count);
@@ -110,7 +130,9 @@ static int dump(struct app *a, const struct call *c)
 	a->hint = NULL;
 	r = r ?: hidden;
 	if (r != OK && count > 0)
-		mark_incomplete(&a->out);
+		mark_incomplete(o);
+	out_bytes(&a->out, held.buf.p, held.buf.len);
+	out_done(&held);
 	if (r == OK && snapshot_changed_path(snapshot) != NULL && !call_has(c, OPT_ALLOW_CHANGES))
 		r = app_fail(a, BAD_VERSION,
 			"%s was written during the dump, which may therefore lack or repeat nodes that moved; "
@@ -266,6 +288,13 @@ static int take_incomplete(struct app *a, const struct source *s)
 	return OK;
 }
 
+/* Whether this line, which is not valid JSON, is where a dump was killed. */
+static bool is_torn(const struct source *s, const char *text, size_t len, const json_error_t *error)
+{
+	return s->lines.is_unterminated && text[0] == '{' &&
+	       (text[len - 1] != '}' || json_error_code(error) == json_error_premature_end_of_input);
+}
+
 /* Sets s->json to the next line with a node, or to NULL at the end. OK, or a status after a message. */
 static int next_line(struct app *a, struct source *s)
 {
@@ -284,8 +313,9 @@ static int next_line(struct app *a, struct source *s)
 		if (s->json == NULL)
 			snprintf(why, sizeof why, "expected one JSON object per line (%s)",
 				error.text);
-		if (json_object_size(s->json) == 1 &&
-			json_object_get(s->json, DUMP_INCOMPLETE) != NULL) {
+		if (s->json == NULL ? is_torn(s, text, len, &error)
+				    : json_object_size(s->json) == 1 &&
+					      json_object_get(s->json, DUMP_INCOMPLETE) != NULL) {
 			forget_line(s);
 			r = take_incomplete(a, s);
 		} else if (s->json == NULL || !dump_check(s->json, why, sizeof why)) {

@@ -18,6 +18,7 @@
 #include "tools/pando/tree/closed_parents.h"
 #include "tools/pando/tree/conflicts.h"
 #include "tools/pando/tree/follow.h"
+#include "tools/pando/tree/followed.h"
 #include "tools/pando/tree/new_parents.h"
 #include "tools/pando/tree/surplus.h"
 
@@ -333,6 +334,8 @@ static int import_once(struct app *a, const struct call *c, const char *path)
 		r = app_fail(a, FAILED,
 			"the trees differ in the nodes named above; "
 			"everything else was copied. Import again with --replace");
+	if (r == OK && im.deletes && strcmp(path, "/") == 0)
+		followed_forget(a);
 	if (r == OK && !a->out.json)
 		out_fmt(&a->out, "%llu nodes verified: paths, data and ACLs match the source\n",
 			(unsigned long long)sum.nodes);

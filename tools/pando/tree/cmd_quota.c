@@ -37,6 +37,16 @@ static struct quota quota_of(const char *text)
 		field(text, "countHardLimit="), field(text, "byteHardLimit=") } };
 }
 
+/* Deleting the last limit leaves the node. */
+static bool has_limit(const void *text)
+{
+	struct quota q = quota_of(text);
+	for (int i = 0; i < LIMITS_N; i++)
+		if (q.limit[i] >= 0)
+			return true;
+	return false;
+}
+
 /* Quotas stand outside of any chroot: the client without it, and the whole path. ret_path is for rt_free. */
 static int whole_tree(struct app *a, const char *path, struct link **ret_link, char **ret_path)
 {
@@ -71,11 +81,11 @@ int quota_find_within(struct app *a, const char *path, char **ret)
 	struct rt_buf top;
 	rt_buf_init(&top, SIZE_MAX);
 	rt_buf_fmt(&top, ROOT "%s%c", whole, '\0');
-	struct walk *w = walk_new(a, l, (const char *)top.p, 0, WALK_ALL_DEPTHS);
+	struct walk *w = walk_new(a, l, (const char *)top.p, WALK_DATA, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int fd = app_mute(a);
 	while (*ret == NULL && (r = walk_next(w, &n)) == OK && n != NULL)
-		if (tree_is_limits(n->path))
+		if (tree_is_limits(n->path) && (n->result != PANDO_OK || has_limit(n->data)))
 			*ret = rt_strdup(n->path + top.len - 1 - strlen(path));
 	app_unmute(a, fd);
 	if (*ret != NULL)

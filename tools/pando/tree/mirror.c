@@ -22,6 +22,7 @@ void mirror_init(struct mirror *m, struct app *a, const char *root, bool deletes
 	m->losses.modes_hidden = !link_is_pandod(&a->other);
 	rt_set_init(&m->dirty.set);
 	bystanders_init(&m->bystanders, a, root, deletes_all);
+	m->bystanders.is_following = true;
 }
 
 void mirror_done(struct mirror *m)

@@ -15,6 +15,9 @@
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/tree.h"
 
+/* Old values that are given out at a time, and that are fetched before their turn, while the history still has them. */
+enum { PART_BYTES = 8 << 20, AHEAD_BYTES = 32 << 20 };
+
 struct rewind {
 	struct app *app;
 	const char *root;
@@ -23,6 +26,9 @@ struct rewind {
 	char *passed; /* the last path that was given out, or NULL */
 	struct path_set changed;  /* of the paths after that one */
 	struct held_nodes ahead;  /* their old states, in no order */
+	struct held_nodes lacking; /* the paths and sizes of those that are still to be fetched */
+	struct held_nodes live;    /* of the window, which are still to be given out */
+	bool has_more;
 	struct path_set accounts; /* that are known to exist */
 	char *lost_path;          /* the first that has changed, and whose old state is of no use */
 	struct pando_history *page; /* of hold_keys */
@@ -85,6 +91,8 @@ void rewind_free(struct rewind *r)
 	path_set_clear(&r->changed);
 	path_set_clear(&r->accounts);
 	held_nodes_done(&r->ahead);
+	held_nodes_done(&r->lacking);
+	held_nodes_done(&r->live);
 	rt_free(r->passed);
 	rt_free(r->lost_path);
 	pando_history_free(r->page);
@@ -152,24 +160,32 @@ static bool is_news(struct rewind *r, const char *path)
 	return true;
 }
 
-/* A child that comes or goes changes its parent's Stat, and the change does not have the old one. */
-static void take_change(
-	struct rewind *r, const struct pando_change *change, struct path_set *parents)
+static void lack(struct rewind *r, const char *path, const struct pando_stat *stat)
+{
+	held_nodes_add(&r->lacking, &(struct walk_node){ .path = path, .stat = stat });
+}
+
+/* A child that comes or goes changes its parent's Stat, and the change does not have the old one. Without that, the
+ * parent's pzxid shows the change. */
+static void take_change(struct rewind *r, const struct pando_change *change)
 {
 	if (change->path == NULL)
 		return;
 	bool is_first = is_news(r, change->path);
-	if (is_first && change->before == NULL)
+	if (is_first && change->before == NULL) {
 		held_nodes_add(&r->ahead, &(struct walk_node){ .path = change->path });
-	else if (is_first && !hold(r, change->before) && r->lost_path == NULL &&
-		 (change->before->stat == NULL || change->before->stat->ephemeral_owner == 0))
-		r->lost_path = rt_strdup(change->path);
+	} else if (is_first) {
+		const struct pando_stat *stat = change->before->stat;
+		lack(r, change->path, stat);
+		r->lacking.all[r->lacking.count - 1]->is_needed =
+			stat == NULL || stat->ephemeral_owner == 0;
+	}
 	if ((change->before != NULL && change->after != NULL) || strcmp(change->path, r->root) == 0)
 		return;
 	AUTO(rt_freep) char *parent = rt_strdup(change->path);
 	parent[path_parent(rt_slice_str(change->path)).len] = '\0';
 	if (is_news(r, parent))
-		path_set_add(parents, parent);
+		lack(r, parent, NULL);
 }
 
 static struct pando_history_query query_for(const struct rewind *r, const char *path)
@@ -180,21 +196,30 @@ static struct pando_history_query query_for(const struct rewind *r, const char *
 		.zxid = r->zxid };
 }
 
-static void hold_parents(struct rewind *r, struct path_set *parents)
+/* Fetches the first `count` of the lacking nodes. */
+static void fetch(struct rewind *r, size_t count)
 {
-	AUTO(path_list_done) struct path_list list = path_set_take(parents);
-	for (size_t i = 0; i < list.count && !app_interrupted(); i++) {
-		for (size_t k = i; i % HISTORY_PREFETCH_MAX == 0 && k < list.count &&
-				   k < i + HISTORY_PREFETCH_MAX;
-			k++)
-			history_prefetch(r->app, query_for(r, list.paths[k]), true);
-		struct history_state old;
-		if (history_state(r->app, query_for(r, list.paths[i]), &old) == OK &&
-			old.state.count > 0)
-			(void)hold(r, old.state.nodes[0]);
+	struct held_node **all = r->lacking.all;
+	out_flush(&r->app->err);
+	int fd = app_mute(r->app);
+	for (size_t i = 0; i < count; i++) {
+		for (size_t k = i;
+			i % HISTORY_PREFETCH_MAX == 0 && k < count && k < i + HISTORY_PREFETCH_MAX; k++)
+			history_prefetch(r->app, query_for(r, all[k]->node.path), true);
+		struct history_state old = { 0 };
+		bool is_held = !app_interrupted() &&
+			       history_state(r->app, query_for(r, all[i]->node.path), &old) == OK &&
+			       old.state.count > 0 && hold(r, old.state.nodes[0]);
+		if (!is_held && all[i]->is_needed && r->lost_path == NULL)
+			r->lost_path = rt_strdup(all[i]->node.path);
 		history_state_done(&old);
 	}
 	history_prefetch_done(r->app);
+	app_unmute(r->app, fd);
+	for (size_t i = 0; i < count; i++)
+		held_node_free(all[i]);
+	r->lacking.count -= count;
+	memmove(all, all + count, r->lacking.count * sizeof(struct held_node *));
 }
 
 /* A failure is not reported. It leaves live nodes in the result, whose Stats show that they are too new. */
@@ -202,19 +227,15 @@ static void follow_history(struct rewind *r, int64_t to_zxid)
 {
 	struct history_scan scan = { .query = { .path = r->root,
 					     .scope = PANDO_SCOPE_SUBTREE,
-					     .flags = PANDO_WITH_DATA | PANDO_WITH_ACL,
 					     .from = position_after(r->seen_zxid),
 					     .to = position_after(to_zxid) },
 		.strict = true };
-	struct path_set parents;
-	rt_set_init(&parents.set);
 	out_flush(&r->app->err);
 	int status, fd = app_mute(r->app);
 	const struct pando_change *change;
 	while ((status = history_next(r->app, &scan, &change)) == OK && change != NULL)
-		take_change(r, change, &parents);
+		take_change(r, change);
 	history_scan_done(&scan);
-	hold_parents(r, &parents);
 	app_unmute(r->app, fd);
 	r->is_lost = status != OK;
 	r->seen_zxid = to_zxid;
@@ -266,21 +287,28 @@ static int by_path(const void *a, const void *b)
 		(*(struct held_node *const *)b)->node.path);
 }
 
-/* Moves the old nodes up to a path, or with NULL all, into a sorted list. */
-static struct held_nodes take_due(struct rewind *r, const char *last)
+static bool is_due(const struct held_node *held, const char *last)
+{
+	return last == NULL || path_order(held->node.path, last) <= 0;
+}
+
+static void sort(struct held_nodes *list)
+{
+	if (list->count > 0)
+		qsort(list->all, list->count, sizeof(struct held_node *), by_path);
+}
+
+/* Moves the nodes up to a path, or with NULL all, into a list of their own. */
+static struct held_nodes take_due(struct held_nodes *list, const char *last)
 {
 	struct held_nodes due = { 0 };
 	size_t kept = 0;
-	for (size_t i = 0; i < r->ahead.count; i++) {
-		struct held_node *held = r->ahead.all[i];
-		if (last == NULL || path_order(held->node.path, last) <= 0)
-			append(&due, held);
+	for (size_t i = 0; i < list->count; i++)
+		if (is_due(list->all[i], last))
+			append(&due, list->all[i]);
 		else
-			r->ahead.all[kept++] = held;
-	}
-	r->ahead.count = kept;
-	if (due.count > 0)
-		qsort(due.all, due.count, sizeof(struct held_node *), by_path);
+			list->all[kept++] = list->all[i];
+	list->count = kept;
 	return due;
 }
 
@@ -305,6 +333,43 @@ static struct held_nodes merge(struct held_nodes live, struct held_nodes old)
 	return all;
 }
 
+/* How many of the lacking nodes, up to that path, it takes to reach those bytes. */
+static size_t count_lacking(const struct rewind *r, const char *last, size_t bytes)
+{
+	size_t count = 0;
+	for (size_t sum = 0;
+		count < r->lacking.count && sum < bytes && is_due(r->lacking.all[count], last); count++)
+		sum += (size_t)r->lacking.all[count]->stat.data_length;
+	return count;
+}
+
+static void fetch_ahead(struct rewind *r)
+{
+	size_t bytes = 0;
+	for (size_t i = 0; i < r->ahead.count; i++)
+		bytes += r->ahead.all[i]->node.data_len;
+	size_t count = bytes < AHEAD_BYTES ? count_lacking(r, NULL, AHEAD_BYTES - bytes) : 0;
+	if (count > 0)
+		fetch(r, count);
+}
+
+bool rewind_has_more(const struct rewind *r) { return r->has_more; }
+
+int rewind_more(struct rewind *r, struct held_nodes *ret)
+{
+	size_t count = count_lacking(r, r->passed, PART_BYTES);
+	r->has_more = count < r->lacking.count && is_due(r->lacking.all[count], r->passed);
+	AUTO(rt_freep) char *cut = r->has_more ? rt_strdup(r->lacking.all[count - 1]->node.path) : NULL;
+	if (count > 0)
+		fetch(r, count);
+	struct held_nodes old = take_due(&r->ahead, cut ?: r->passed);
+	sort(&old);
+	*ret = merge(take_due(&r->live, cut ?: r->passed), old);
+	if (!r->has_more)
+		fetch_ahead(r);
+	return app_interrupted() ? app_stopped(r->app, INTERRUPTED) : OK;
+}
+
 int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last)
 {
 	ASSERT(is_last || inout->count > 0);
@@ -322,6 +387,8 @@ int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last)
 		return app_stopped(r->app, INTERRUPTED);
 	rt_free(r->passed);
 	r->passed = is_last ? NULL : rt_strdup(inout->all[inout->count - 1]->node.path);
-	*inout = merge(*inout, take_due(r, r->passed));
-	return OK;
+	held_nodes_done(&r->live);
+	r->live = *inout;
+	sort(&r->lacking);
+	return rewind_more(r, inout);
 }

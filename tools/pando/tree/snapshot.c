@@ -106,10 +106,17 @@ static int begin(struct snapshot *s)
 	return OK;
 }
 
+static bool has_more_old_nodes(const struct snapshot *s)
+{
+	return s->rewind != NULL && rewind_has_more(s->rewind);
+}
+
 static int read_window(struct snapshot *s)
 {
 	held_nodes_done(&s->window);
 	s->at = 0;
+	if (has_more_old_nodes(s))
+		return rewind_more(s->rewind, &s->window);
 	for (size_t bytes = 0;
 		s->window.count < WINDOW_NODES && bytes < WINDOW_BYTES && !s->has_walked_all;) {
 		const struct walk_node *n;
@@ -122,19 +129,16 @@ static int read_window(struct snapshot *s)
 			bytes += n->data_len;
 		}
 	}
-	if (s->rewind == NULL)
-		return OK;
-	int r = rewind_apply(s->rewind, &s->window, s->has_walked_all);
-	if (rewind_lost_path(s->rewind) != NULL)
-		note_changed(s, rewind_lost_path(s->rewind));
-	return r;
+	return s->rewind != NULL ? rewind_apply(s->rewind, &s->window, s->has_walked_all) : OK;
 }
 
 int snapshot_next(struct snapshot *s, const struct walk_node **ret)
 {
 	int r = s->walk == NULL ? begin(s) : OK;
-	while (r == OK && s->at == s->window.count && !s->has_walked_all)
+	while (r == OK && s->at == s->window.count && (!s->has_walked_all || has_more_old_nodes(s)))
 		r = read_window(s);
+	if (s->rewind != NULL && rewind_lost_path(s->rewind) != NULL)
+		note_changed(s, rewind_lost_path(s->rewind));
 	*ret = r == OK && s->at < s->window.count ? &s->window.all[s->at++]->node : NULL;
 	if (*ret != NULL)
 		note_changes(s, *ret);

@@ -1,5 +1,7 @@
 #include "tools/pando/tree/upsert.h"
 
+#include <string.h>
+
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/ask_auto.h"
@@ -63,6 +65,11 @@ int upsert_run(struct app *a, const struct call *c)
 	AUTO(rt_buf_done) struct rt_buf file = { 0 };
 	struct pando_node node = { 0 };
 	AUTO(rt_freep) char *path = NULL;
+	/* Consul's put reads standard input for it. */
+	if (strcmp(call_arg(c, 1, ""), "-") == 0)
+		return app_fail(a, USAGE,
+			"%s: to read standard input, use `put -f - %s`; to store a dash, pipe it into that",
+			c->args[0], c->args[0]);
 	int r = set_read(a, c, &file, &node.data, &node.data_len) ?: keyspaces_load(a, &a->main);
 	r = r ?: port_prepare_put(a, c->args[0]) ?: spelling_find_key(a, c->args[0], false, &path);
 	if (r == OK && !call_has(c, OPT_FORCE_SET))

@@ -22,6 +22,7 @@ struct sent {
 	bool maybe;   /* a create whose outcome is unknown: what is found may be ours */
 	bool changed; /* a request that replaces something was needed */
 	bool other_data, other_acl;
+	bool are_both_empty; /* their data differ at most as null does from no bytes */
 	struct set_verdict verdict; /* if the data differ */
 	int64_t deadline_ms;        /* of guard_may_retry, once a set of them has lost a race */
 	bool is_held; /* in the destination, by a lock or a lease */
@@ -290,6 +291,7 @@ static int examined(
 		enum node_class class = tree_class(o->put->link, o->path, r->stat);
 		s->is_held = node_is_held(class);
 		s->other_data = !item_has_data(&s->item, r->data, r->data_len);
+		s->are_both_empty = s->item.data_len == 0 && r->data_len == 0;
 		s->verdict = item_verdict(t->app, &s->item, t->is_plaintext, r);
 		if (class != NODE_LOCKED && !item_has_mode(&s->item, r->stat, both_reveal) &&
 			!(s->other_data && s->verdict.persists && r->stat->container) &&
@@ -326,6 +328,12 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 		if (guard_may_retry(t->app, &s->deadline_ms))
 			return next(o, s, COMPARE_DATA);
 		o->put->status = guard_fail_contended(t->app, o->path, "--plaintext");
+	}
+	if (s->stage == SET_DATA && s->are_both_empty &&
+		set_is_refused_container(r->result, &s->verdict)) {
+		losses_add(t->losses, LOSS_MODE, o->path); /* no value would vanish with it */
+		s->changed = false;
+		return next(o, s, COMPARE_ACL);
 	}
 	if (s->stage == SET_DATA &&
 		(r->result == PANDO_IS_SECRET || set_is_refused_container(r->result, &s->verdict)))
