@@ -2,24 +2,20 @@
 
 import json
 import pathlib
-import select
-import socket
-import subprocess
-import threading
 
 import pytest
 
+import command_meter
 import consul_cluster
 import pandotest
 import web
 import zkwire
-from command import TOOL, Tool, environment
+from command import Tool
 from consul_cluster import b64
 
 pytestmark = pytest.mark.slow
 
 COUNT = 500
-EVENT_XID = b"\xff" * 4
 # The most round trips, and the command. The limits leave room for a socket's buffer that splits a batch. `config
 # protect` reads one record's layers in turn, and the rollback's record has 100.
 COMMANDS = """
@@ -72,57 +68,11 @@ COMMANDS = """
 """
 
 
-class Meter:
-    """A proxy for one connection, which holds all requests back until the command can do nothing without replies."""
-
-    def __init__(self, process, near, far):
-        self.process, self.near, self.far = process, near, far
-        self.replies = far.makefile("rb")
-
-    def is_waiting(self):
-        try:
-            states = [path.read_text() for path in pathlib.Path(f"/proc/{self.process.pid}/task").glob("*/stat")]
-        except OSError:
-            return False
-        return all(state.rpartition(") ")[2][0] in "SZ" for state in states)
-
-    def requests(self):
-        """Empty at the end of the connection."""
-        frames = []
-        while not (frames and self.is_waiting() and not select.select([self.near], [], [], 0.002)[0]):
-            while select.select([self.near], [], [], 0.001)[0]:
-                head = self.near.recv(4, socket.MSG_WAITALL)
-                if not head:
-                    return []
-                frames.append(head + self.near.recv(int.from_bytes(head, "big"), socket.MSG_WAITALL))
-        return frames
-
-    def count(self):
-        trips = 0
-        while frames := self.requests():
-            threading.Thread(target=self.far.sendall, args=(b"".join(frames),), daemon=True).start()
-            replies, missing = [], len(frames)
-            while missing > 0:
-                head = self.replies.read(4)
-                replies.append(head + self.replies.read(int.from_bytes(head, "big")))
-                missing -= replies[-1][4:8] != EVENT_XID
-            self.near.sendall(b"".join(replies))
-            trips += 1
-        return trips
-
-
 def measure(t, server, most, words):
-    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(server.address) as far:
-        listener.settimeout(zkwire.PATIENCE)
-        command = [TOOL, "-s", "127.0.0.1:%d" % listener.getsockname()[1], "--session", "10m", *words]
-        with subprocess.Popen(command, env=environment(), cwd=server.folder, stdin=subprocess.DEVNULL,
-                              stdout=subprocess.DEVNULL) as process, listener.accept()[0] as near:
-            for end in near, far:
-                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            trips = Meter(process, near, far).count()
-    print(f"# {trips} round trips: {' '.join(words)[:50]}")
-    t.eq(process.returncode, 0, "the status")
-    t.ok(trips <= most, f"{trips} round trips")
+    cost = command_meter.measure(server, words)
+    print(f"# {cost.trips} round trips: {' '.join(words)[:50]}")
+    t.eq(cost.status, 0, "the status")
+    t.ok(cost.trips <= most, f"{cost.trips} round trips")
 
 
 def fill_tree(tool, client):
