@@ -223,7 +223,8 @@ struct past_step {
 	enum past_action action;
 	const char *path;
 	const struct pando_past_node *then, *now; /* one may be NULL */
-	const struct pando_past_node *parent; /* of a create, as it is now; NULL if the plan has not seen it */
+	const struct pando_past_node
+		*parent;      /* of a create, as it is now; NULL if the plan has not seen it */
 	bool follows_interim; /* an earlier step has given the node a temporary ACL */
 	bool inherits_acl;    /* a create: its old ACL gives what an ancestor has lost since */
 	bool narrows_acl;     /* likewise, but `then` keeps the identities that it names */
@@ -278,7 +279,7 @@ enum past_plan_flag {
 	PAST_CAN_AMEND = 2, /* the server has pando_multi_amend */
 	/* Those of `lock --once-within` below the root, or jobs would run twice. */
 	PAST_KEEPS_RUN_RECORDS = 4,
-	PAST_KEEPS_CLOSED = 8, /* see PAST_SKIP_REOPEN */
+	PAST_KEEPS_CLOSED = 8,   /* see PAST_SKIP_REOPEN */
 	PAST_REVERSES_ACLS = 16, /* except, in an undo, where the author has set the ACL */
 };
 

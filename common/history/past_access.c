@@ -61,9 +61,8 @@ static void narrow(const struct past_access *a, struct past_plan *plan, struct p
 
 static bool has_lost_nothing(const struct past_access *a, const struct pando_past_node *node)
 {
-	return node != NULL &&
-	       ((node->stat->aversion == 0 && node->stat->czxid <= a->since_zxid) ||
-		       acl_perms_of(node->acl, NULL) == PANDO_ALL);
+	return node != NULL && ((node->stat->aversion == 0 && node->stat->czxid <= a->since_zxid) ||
+				       acl_perms_of(node->acl, NULL) == PANDO_ALL);
 }
 
 static void forget_acls(struct past_access *a)

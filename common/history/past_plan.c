@@ -229,8 +229,8 @@ static void keep_closed(struct planner *p, size_t i)
 	struct past_difference *d = &p->diff[i];
 	struct entry *e = &p->entries[i];
 	if (!(p->flags & PAST_KEEPS_CLOSED) || d->from == NULL || d->to == NULL ||
-		d->to->acl == NULL || d->to->unreadable ||
-		!(d->what & PAST_DIFF_ACL) || acl_within(d->from->acl, d->to->acl) ||
+		d->to->acl == NULL || d->to->unreadable || !(d->what & PAST_DIFF_ACL) ||
+		acl_within(d->from->acl, d->to->acl) ||
 		(p->reopens != NULL && p->reopens(p->arg, d->path)))
 		return;
 	struct past_interim *m = rt_calloc(1, sizeof *m);

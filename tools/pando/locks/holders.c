@@ -169,7 +169,8 @@ static int await_release(struct app *a, const char *node, int64_t deadline_ms)
 		struct waiter *w = waiter_new(a, node, true);
 		AUTO(ask_freep) struct ask *k = ask_new_quiet();
 		int r = ask_wait(a, k,
-			pando_exists_async(a->main.client, node, waiter_watch(w), 0, ask_done, k), node);
+			pando_exists_async(a->main.client, node, waiter_watch(w), 0, ask_done, k),
+			node);
 		int stop = OK;
 		for (int64_t left_ms; r == OK && stop == OK && !w->fired &&
 				      (left_ms = deadline_ms - app_now()) > 0;)

@@ -21,7 +21,8 @@ static struct ask *list(struct app *a)
 {
 	AUTO(rt_freep) char *path = record_of(a, "");
 	struct ask *k = ask_new_quiet();
-	(void)ask_wait(a, k, pando_children_async(a->main.client, path, NULL, 0, ask_done, k), path);
+	(void)ask_wait(
+		a, k, pando_children_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	return k;
 }
 
@@ -55,8 +56,8 @@ void followed_add(struct app *a, const char *top, bool is_first)
 static void remove_node(struct app *a, const char *path)
 {
 	AUTO(ask_freep) struct ask *k = ask_new_quiet();
-	(void)ask_wait(
-		a, k, pando_delete_async(a->main.client, path, PANDO_ANY_VERSION, 0, ask_done, k), path);
+	(void)ask_wait(a, k,
+		pando_delete_async(a->main.client, path, PANDO_ANY_VERSION, 0, ask_done, k), path);
 }
 
 void followed_forget(struct app *a)

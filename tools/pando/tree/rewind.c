@@ -24,8 +24,8 @@ struct rewind {
 	int64_t zxid, seen_zxid;
 	bool is_lost; /* the history has failed, so later changes are not known to be the first */
 	char *passed; /* the last path that was given out, or NULL */
-	struct path_set changed;  /* of the paths after that one */
-	struct held_nodes ahead;  /* their old states, in no order */
+	struct path_set changed;   /* of the paths after that one */
+	struct held_nodes ahead;   /* their old states, in no order */
 	struct held_nodes lacking; /* the paths and sizes of those that are still to be fetched */
 	struct held_nodes live;    /* of the window, which are still to be given out */
 	bool has_more;
@@ -177,8 +177,8 @@ static void take_change(struct rewind *r, const struct pando_change *change)
 	} else if (is_first) {
 		const struct pando_stat *stat = change->before->stat;
 		lack(r, change->path, stat);
-		r->lacking.all[r->lacking.count - 1]->is_needed =
-			stat == NULL || stat->ephemeral_owner == 0;
+		r->lacking.all[r->lacking.count - 1]->is_needed = stat == NULL ||
+								  stat->ephemeral_owner == 0;
 	}
 	if ((change->before != NULL && change->after != NULL) || strcmp(change->path, r->root) == 0)
 		return;
@@ -204,7 +204,8 @@ static void fetch(struct rewind *r, size_t count)
 	int fd = app_mute(r->app);
 	for (size_t i = 0; i < count; i++) {
 		for (size_t k = i;
-			i % HISTORY_PREFETCH_MAX == 0 && k < count && k < i + HISTORY_PREFETCH_MAX; k++)
+			i % HISTORY_PREFETCH_MAX == 0 && k < count && k < i + HISTORY_PREFETCH_MAX;
+			k++)
 			history_prefetch(r->app, query_for(r, all[k]->node.path), true);
 		struct history_state old = { 0 };
 		bool is_held = !app_interrupted() &&
@@ -338,7 +339,8 @@ static size_t count_lacking(const struct rewind *r, const char *last, size_t byt
 {
 	size_t count = 0;
 	for (size_t sum = 0;
-		count < r->lacking.count && sum < bytes && is_due(r->lacking.all[count], last); count++)
+		count < r->lacking.count && sum < bytes && is_due(r->lacking.all[count], last);
+		count++)
 		sum += (size_t)r->lacking.all[count]->stat.data_length;
 	return count;
 }
@@ -359,7 +361,8 @@ int rewind_more(struct rewind *r, struct held_nodes *ret)
 {
 	size_t count = count_lacking(r, r->passed, PART_BYTES);
 	r->has_more = count < r->lacking.count && is_due(r->lacking.all[count], r->passed);
-	AUTO(rt_freep) char *cut = r->has_more ? rt_strdup(r->lacking.all[count - 1]->node.path) : NULL;
+	AUTO(rt_freep)
+	char *cut = r->has_more ? rt_strdup(r->lacking.all[count - 1]->node.path) : NULL;
 	if (count > 0)
 		fetch(r, count);
 	struct held_nodes old = take_due(&r->ahead, cut ?: r->passed);
