@@ -18,7 +18,7 @@ import roles
 import web
 from command import TOOL, expect
 
-pytestmark = pytest.mark.interop
+pytestmark = [pytest.mark.apps, pytest.mark.gate(stage="apps")]
 
 CHART = "tools/deploy/container/chart"
 MANAGE = "tools/deploy/container/manage"

@@ -23,7 +23,7 @@ from variants import Variant
 
 VARIANTS = [
     Variant("plain"),
-    Variant("zookeeper", pytest.mark.interop, zookeeper=True),
+    Variant("zookeeper", pytest.mark.long, pytest.mark.interop, zookeeper=True),
 ]
 CYCLE = built.target("tests/recipes/recipes_cycle")
 

@@ -20,8 +20,8 @@ from cycles import IN_C, IN_KAZOO, kazoo_client
 from variants import Variant
 
 VARIANTS = [
-    Variant("plain", pytest.mark.no_asan),
-    Variant("zookeeper", pytest.mark.interop, zookeeper=True),
+    Variant("plain", pytest.mark.slow, pytest.mark.no_asan),
+    Variant("zookeeper", pytest.mark.long, pytest.mark.interop, zookeeper=True),
 ]
 PARTICIPANT = built.target("tests/recipes/recipes_participant")
 

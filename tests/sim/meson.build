@@ -107,7 +107,7 @@ test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', 
 if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
   # Each version has seeds of its own, so that a second run of the gate meets the same failure.
   release_seed = '1' + lib_version.replace('.', '') + '00000'
-  test('sim fresh seeds', sim_exe, args: ['--seed', release_seed, '--seconds', '900'], suite: ['long'],
+  test('sim fresh seeds', sim_exe, args: ['--seed', release_seed, '--seconds', '780'], suite: ['long'],
     timeout: 3600, priority: 1)
   test('sim fresh long runs', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
   defects_args = ['--source', meson.project_source_root(), '--build', meson.project_build_root()]

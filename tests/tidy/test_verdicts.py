@@ -11,7 +11,7 @@ import pytest
 
 import built
 
-pytestmark = pytest.mark.no_asan
+pytestmark = [pytest.mark.long, pytest.mark.no_asan]
 
 HEAD = "import os, signal, pytest, pandotest\nfrom variants import Variant\n"
 VARIED = """

@@ -18,7 +18,7 @@ import traffic
 import web
 import zkwire
 
-pytestmark = [pytest.mark.no_asan, pytest.mark.needs("etcd")]
+pytestmark = [pytest.mark.slow, pytest.mark.no_asan, pytest.mark.needs("etcd")]
 
 MIB, PATIENCE = 1 << 20, 600
 FILES_MIN = 16000

@@ -13,7 +13,7 @@ from command import TOOL, pando
 from ensemble import Ensemble
 from pandotest import metric, wait_until
 
-pytestmark = pytest.mark.no_asan
+pytestmark = [pytest.mark.slow, pytest.mark.no_asan]
 
 NODES, VALUE_BYTES, PATIENCE = 30000, 3000, 300
 SCATTERED = range(0, NODES, 2)
