@@ -36,7 +36,7 @@ void feed_clear(struct feed_batch *b)
 		rt_blob_unref(b->held[--b->held_count]);
 	b->change_count = 0;
 	b->provenance = b->spares_key_pasts = false;
-	b->entry_count = b->max_pasts = 0;
+	b->entry_count = b->max_pasts = b->max_changes = 0;
 	b->captured_bytes = 0;
 	b->last_zxid = 0;
 	b->last_time_ms = 0;

@@ -292,6 +292,7 @@ struct feed_batch {
 	uint32_t max_pasts;
 	/* Recording a mass deletion of keys would get the member killed, so most of them get no change_node.past. */
 	bool spares_key_pasts;
+	uint32_t max_changes; /* once it has that many, no further entry is applied to it; 0 for the usual limit */
 	uint64_t captured_bytes; /* about what the replies to its captured reads take */
 	struct feed_entry *entries;
 	uint32_t entry_count;

@@ -813,7 +813,8 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 	for (; rc == 0 && max > 0 && n->applied < committed; max--) {
 		const struct raft_entry *e = raft_entry_at(n->raft, n->applied + 1);
 		if (bytes + fb->expanded_bytes > LIMIT_APPLY_BYTES || fb->captured_bytes > LIMIT_TURN_REPLY_BYTES ||
-			fb->change_count > LIMIT_APPLY_CHANGES || (bytes > 0 && node_next_surge_bytes(n) > 0))
+			fb->change_count >= (fb->max_changes ?: LIMIT_APPLY_CHANGES + 1) ||
+			(bytes > 0 && node_next_surge_bytes(n) > 0))
 			break;
 		if (known == 0)
 			known = look_ahead(n, committed);

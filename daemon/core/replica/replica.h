@@ -13,7 +13,10 @@
  * R5  By R1, every read waits until its shard has answered the captured reads in the feed (srv_defer.c). So apply waits
  *     while those exceed one turn's replies, and other readers get a turn in between. It waits for no client.
  * R6  Likewise, every read and ping waits until its shard has turned the feed into events. So apply waits while that
- *     could be many more than a batch's. */
+ *     could be many more than a batch's. After a drain that took too long, it also waits while the feed has as many
+ *     changes as the shard can send in good time. So a crowd slows the writers down, and costs no session.
+ * R7  A client takes whatever it receives as a sign that its session lives, as it does a reply. So each flush begins by
+ *     letting go of the connections whose contact has run out, however long the iteration has taken. */
 #ifndef PANDO_REPLICA_H
 #define PANDO_REPLICA_H
 
@@ -34,6 +37,7 @@ struct replica_shard {
 	atomic_llong quiet_until_ms;
 	atomic_llong ran_us; /* when its own thread last made progress */
 	atomic_ullong lasting_watches;
+	atomic_ullong backlog_max; /* R6: changes in the feed; 0 for no limit */
 	/* For the last flush, if that iteration had no other work; else 0. */
 	uint32_t idle_watchers;
 	struct {

@@ -19,19 +19,30 @@ static bool has_many_captures(const struct replica *r)
 	return r->captured_bytes > LIMIT_TURN_REPLY_BYTES;
 }
 
-/* R6. A shard with such watches is woken for every batch. */
-static bool has_many_events(const struct replica *r, uint64_t tail)
+static uint64_t backlog_of(const struct replica *r, const struct replica_shard *sh, uint64_t tail)
 {
+	uint64_t changes = 0;
+	for (uint64_t at = atomic_load(&sh->fed); at < tail; at++)
+		changes += r->batches[at % LIMIT_FEED_BATCHES].change_count;
+	return changes;
+}
+
+/* R6: the changes that the feed has room for, or 0. A shard with lasting watches is woken for every batch. */
+static uint64_t room_for_events(const struct replica *r, uint64_t tail)
+{
+	uint64_t room = UINT64_MAX;
 	for (uint32_t i = 0; i < r->shard_count; i++) {
 		const struct replica_shard *sh = r->shards[i];
-		uint64_t watches = atomic_load_explicit(&sh->lasting_watches, memory_order_relaxed),
-			 changes = 0;
-		for (uint64_t at = watches > 0 ? atomic_load(&sh->fed) : tail; at < tail; at++)
-			changes += r->batches[at % LIMIT_FEED_BATCHES].change_count;
+		uint64_t watches = atomic_load_explicit(&sh->lasting_watches, memory_order_relaxed);
+		if (watches == 0)
+			continue;
+		uint64_t changes = backlog_of(r, sh, tail), most = atomic_load(&sh->backlog_max);
 		if (changes * watches > LIMIT_FEED_EVENTS)
-			return true;
+			return 0;
+		if (most != 0)
+			room = min_u64(room, most - min_u64(most, changes));
 	}
-	return false;
+	return room;
 }
 
 /* Clears the batches that all shards have seen, which hold on to old values. Returns whether the feed has space. */
@@ -49,7 +60,7 @@ static bool reclaim_batches(struct replica *r)
 		r->spares[r->spare_count++] = *b;
 	}
 	return tail - seen < LIMIT_FEED_BATCHES && atomic_load(&r->feed_bytes) < LIMIT_FEED_BYTES &&
-	       !has_many_captures(r) && !has_many_events(r, tail);
+	       !has_many_captures(r) && room_for_events(r, tail) > 0;
 }
 
 /* R3. The other shards see the batch when they next run, but none may sleep until the feed is full. */
@@ -102,6 +113,7 @@ static void apply_batch(struct replica *r, bool is_snapshot, bool is_short_of_me
 	else
 		feed_init(b);
 	b->spares_key_pasts = is_short_of_memory;
+	b->max_changes = (uint32_t)min_u64(room_for_events(r, tail), LIMIT_APPLY_CHANGES + 1);
 	uint64_t applied = node_applied_index(r->node);
 	r->hooks.begin_batch(r->arg, b, is_snapshot);
 	/* A swap changes no data, so only the shards are told. The key history would keep the old values alive. */

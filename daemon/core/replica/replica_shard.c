@@ -2,10 +2,15 @@
  * its own writes, and a reply with zxid z follows every event up to z. */
 #include "daemon/core/replica/replica.h"
 
+#include "daemon/base/minmax.h"
+
 #define STOP_ALONE_ELECTIONS 4 /* election timeouts without a leader: nobody will answer */
 #define BUSY_WATCHERS 32u
 #define IDLE_WATCHERS 128u
 #define IDLE_WATCHERS_MAX 256u
+/* R6: well within the contact of the shortest session. Beyond that many changes, other limits hold. */
+#define DRAIN_MAX_US 250000
+#define BACKLOG_UNLIMITED (UINT64_C(16) * LIMIT_APPLY_CHANGES)
 
 void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_config config)
 {
@@ -64,24 +69,50 @@ static void note_progress(struct replica_shard *sh)
 	atomic_store_explicit(&sh->ran_us, r->hooks.now_us(r->arg), memory_order_relaxed);
 }
 
+/* R7 */
+static bool flush(struct replica_shard *sh, bool is_inline, uint32_t watchers)
+{
+	const struct replica *r = sh->replica;
+	srv_check_contact(sh->srv, r->hooks.now_us(r->arg), atomic_load(&r->contact_ms));
+	return r->hooks.flush(sh, is_inline, watchers);
+}
+
+/* R6. The limit grows only while it holds the writers back. */
+static void adapt_backlog(struct replica_shard *sh, uint64_t changes, int64_t took_us)
+{
+	uint64_t most = atomic_load(&sh->backlog_max);
+	if (took_us > DRAIN_MAX_US)
+		atomic_store(
+			&sh->backlog_max, max_u64(1, changes * DRAIN_MAX_US / (uint64_t)took_us));
+	else if (most != 0 && changes >= most && took_us < DRAIN_MAX_US / 2)
+		atomic_store(&sh->backlog_max, 2 * most < BACKLOG_UNLIMITED ? 2 * most : 0);
+}
+
 static void drain_feed(struct replica_shard *sh)
 {
 	const struct replica *r = sh->replica;
 	uint64_t fed = atomic_load(&sh->fed), tail = atomic_load(&r->tail);
 	if (fed == tail)
 		return;
+	int64_t began_us = r->hooks.now_us(r->arg);
+	uint64_t changes = 0;
+	bool has_sent = false;
 	for (; fed < tail; fed++) {
+		changes += r->batches[fed % LIMIT_FEED_BATCHES].change_count;
 		/* Thousands may watch one change, so output is sent in the middle of it. */
 		while (!srv_feed(sh->srv, &r->batches[fed % LIMIT_FEED_BATCHES])) {
+			has_sent = true;
 			note_progress(sh);
-			(void)r->hooks.flush(sh, false, SRV_ALL_WATCHERS);
+			(void)flush(sh, false, SRV_ALL_WATCHERS);
 			srv_shed(sh->srv);
 			/* This closes those, and frees their memory. */
-			(void)r->hooks.flush(sh, false, SRV_ALL_WATCHERS);
+			(void)flush(sh, false, SRV_ALL_WATCHERS);
 		}
 		if (fed + 1 < tail)
 			note_progress(sh);
 	}
+	/* Without output on the way, a long drain was a pause, or one large entry. */
+	adapt_backlog(sh, changes, has_sent ? r->hooks.now_us(r->arg) - began_us : 0);
 	atomic_store(&sh->fed, tail);
 	if (atomic_load(&r->is_full))
 		r->hooks.to_core(r->arg, NULL, false);
@@ -118,7 +149,7 @@ static uint32_t watchers_for_flush(struct replica_shard *sh, bool was_fed)
 static bool finish(struct replica_shard *sh, bool is_inline, uint32_t watchers)
 {
 	const struct replica *r = sh->replica;
-	bool is_flushed = r->hooks.flush(sh, is_inline, watchers);
+	bool is_flushed = flush(sh, is_inline, watchers);
 	atomic_store_explicit(
 		&sh->lasting_watches, srv_lasting_watches(sh->srv), memory_order_relaxed);
 	route_from_shard(sh);
@@ -144,7 +175,7 @@ bool shard_run(struct replica_shard *sh)
 	if (srv_wants_view(sh->srv)) {
 		/* R4. The pool counts evicted connections as freed, but only a flush closes them. */
 		if (pool_surge_bytes(&r->pool, sh->given.now_us / 1000) > 0)
-			(void)r->hooks.flush(sh, false, SRV_ALL_WATCHERS);
+			(void)flush(sh, false, SRV_ALL_WATCHERS);
 		r->hooks.read_lock(sh, true);
 		drain_feed(sh); /* R1: only then has it seen every change */
 		srv_work(sh->srv, node_state(r->node));

@@ -149,6 +149,8 @@ void srv_turn(struct srv *s, const struct srv_conditions *given);
  * srv_turn and reading that request. */
 bool srv_has_undated_input(const struct srv *s);
 void srv_date_input(struct srv *s, int64_t now_us, int64_t contact_ms);
+/* Within a turn: takes the present time and contact, and cuts the connections that may no longer be served. */
+void srv_check_contact(struct srv *s, int64_t now_us, int64_t contact_ms);
 /* For the latency histograms, when a turn's replies are sent. */
 void srv_clock_us(struct srv *s, int64_t now_us);
 

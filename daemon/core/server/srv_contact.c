@@ -138,16 +138,21 @@ void contact_turn(struct srv *s, const struct srv_conditions *before)
 
 bool srv_has_undated_input(const struct srv *s) { return !rt_list_empty(&s->undated); }
 
-void srv_date_input(struct srv *s, int64_t now_us, int64_t contact_ms)
+void srv_check_contact(struct srv *s, int64_t now_us, int64_t contact_ms)
 {
 	const struct srv_conditions before = s->given;
 	s->given.contact_ms = contact_ms;
 	s->now_ms = now_us / 1000;
+	contact_turn(s, &before);
+}
+
+void srv_date_input(struct srv *s, int64_t now_us, int64_t contact_ms)
+{
 	rt_list_each (&s->undated, link, next) {
-		rt_list_entry(link, struct srv_conn, undated)->heard_ms = s->now_ms;
+		rt_list_entry(link, struct srv_conn, undated)->heard_ms = now_us / 1000;
 		rt_list_remove(link);
 	}
-	contact_turn(s, &before);
+	srv_check_contact(s, now_us, contact_ms);
 }
 
 void srv_release_sessions(struct srv *s)

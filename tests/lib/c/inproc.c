@@ -434,6 +434,10 @@ static bool client_flush(struct inproc *p, struct inproc_client *c)
 		if (!c->reads)
 			c->window_bytes -= n;
 		srv_output_sent(s, c->conn, n);
+		if (p->bytes_per_ms > 0) {
+			p->now_ms += (int64_t)((p->bytes_in_ms + n) / p->bytes_per_ms);
+			p->bytes_in_ms = (p->bytes_in_ms + n) % p->bytes_per_ms;
+		}
 		did = true;
 	}
 	c->want_write = srv_output(c->conn).len > 0;

@@ -118,6 +118,7 @@ struct inproc {
 	struct rt_rand rand;
 	int64_t now_ms;
 	int64_t wall_ms;
+	size_t bytes_per_ms, bytes_in_ms; /* unless the first is 0, sending moves the clock */
 	int64_t contact_ms; /* see srv_conditions; of a server alone, what the test says; else INT64_MAX */
 	bool leaderless; /* likewise */
 	bool may_read;   /* readers are served then; config.read_only_mode at first */

@@ -100,6 +100,71 @@ TEST(test_apply_waits_for_a_shard_that_lags_by_a_large_removal)
 	zk_free(writer);
 }
 
+enum { CROWD = 40, EVENT_PATH_BYTES = 50000, BURST = 100 };
+
+/* The writer's burst makes 200 MB of events, which take that long to send. */
+static struct zk_client *gather_crowd(struct zk_client *ret_crowd[CROWD], char *path, int64_t ms)
+{
+	struct zk_client *writer = zk_session(p, 1);
+	struct rt_buf request = { .max = SIZE_MAX };
+	MAKE(&request, wire_add_watch_request, { rt_slice_str("/"), 1 });
+	sprintf(path, "/%s", big(EVENT_PATH_BYTES));
+	zk_create(writer, path, "", 0);
+	inproc_settle(p);
+	for (int i = 0; i < CROWD; i++)
+		zk_send(ret_crowd[i] = zk_session(p, 0), WIRE_OP_ADD_WATCH, make_slice(&request));
+	inproc_settle(p);
+	rt_buf_done(&request);
+	p->bytes_per_ms = (size_t)((int64_t)CROWD * BURST * EVENT_PATH_BYTES / ms);
+	return writer;
+}
+
+static void write_burst(struct zk_client *writer, const char *path)
+{
+	for (int i = 0; i < BURST; i++)
+		zk_set(writer, path, "");
+	while (inproc_io(p, 1) || inproc_core(p) || inproc_sync(p))
+		continue;
+}
+
+static void dismiss(struct zk_client *crowd[CROWD], struct zk_client *writer)
+{
+	for (int i = 0; i < CROWD; i++)
+		zk_free(crowd[i]);
+	zk_free(writer);
+}
+
+/* R7 */
+TEST(test_no_event_is_sent_after_the_contact_has_run_out)
+{
+	static char path[EVENT_PATH_BYTES + 2];
+	struct zk_client *crowd[CROWD], *writer = gather_crowd(crowd, path, 60000);
+	int64_t began_ms = p->contact_ms = p->now_ms;
+	write_burst(writer, path);
+	inproc_io(p, 0);
+	ck_assert_int_lt(p->now_ms - began_ms, crowd[0]->timeout_ms / 3 + 6000); /* and one flush */
+	ck_assert_ptr_null(crowd[0]->link->conn);
+	dismiss(crowd, writer);
+}
+
+/* R6 */
+TEST(test_a_slow_drain_holds_the_writers_back_until_it_is_quick_again)
+{
+	static char path[EVENT_PATH_BYTES + 2];
+	struct zk_client *crowd[CROWD], *writer = gather_crowd(crowd, path, 2000);
+	write_burst(writer, path);
+	inproc_settle(p);
+	write_burst(writer, path);
+	int64_t began_ms = p->now_ms;
+	inproc_io(p, 0);
+	ck_assert_int_lt(p->now_ms - began_ms, 500);
+	p->bytes_per_ms = 0;
+	uint64_t most = p->replica.shards[0]->backlog_max;
+	inproc_settle(p);
+	ck_assert_uint_gt(p->replica.shards[0]->backlog_max, 2 * most);
+	dismiss(crowd, writer);
+}
+
 static uint64_t process_bytes;
 static uint64_t measure_process(void) { return process_bytes; }
 
