@@ -2,7 +2,8 @@
  * first call must not take that lock away:
  *
  * E1  every call puts the key, also one that is there, and leaves only if nobody has put it since
- * E2  a call that found the key there may be the holder's, so it leaves only once it has seen a contender ahead */
+ * E2  a call that found the key there may be the holder's, so it leaves only if a contender is still ahead when that
+ *     is applied */
 #include "daemon/core/etcd/etcd_contender.h"
 
 #include "schema/runtime/rt_auto.h"
@@ -57,15 +58,20 @@ struct draft {
 	struct rt_buf compare, ops;
 	struct rt_buf body; /* of the next operation */
 	int32_t op_count;
-	bool runs_either_way;
+	enum { IF_TRUE, IF_FALSE, EITHER_WAY } runs;
 };
 
-static void draft_begin(struct draft *d, struct rt_slice key, uint8_t target, int64_t revision)
+static void draft_init(struct draft *d)
 {
 	*d = (struct draft){ .op_count = 0 };
 	rt_buf_init(&d->compare, SIZE_MAX);
 	rt_buf_init(&d->ops, SIZE_MAX);
 	rt_buf_init(&d->body, SIZE_MAX);
+}
+
+static void draft_begin(struct draft *d, struct rt_slice key, uint8_t target, int64_t revision)
+{
+	draft_init(d);
 	RT_PUT(&d->compare, keys_compare, only(key), target, WIRE_COMPARE_RELATION_EQUAL, revision,
 		rt_slice_str(""));
 }
@@ -77,11 +83,17 @@ static void draft_add(struct draft *d, uint8_t kind)
 	d->op_count++;
 }
 
-static void draft_end(struct draft *d, struct keys_space space, struct rt_buf *out)
+/* Appends a request, or without a space the body of an operation. */
+static void draft_end(struct draft *d, const struct keys_space *space, struct rt_buf *out)
 {
 	struct rt_vec compares = { d->compare.p, (uint32_t)d->compare.len, 1 };
 	struct rt_vec ops = { d->ops.p, (uint32_t)d->ops.len, d->op_count }, none = { ops.p, 0, 0 };
-	RT_PUT(out, keys_txn_request, space, { compares, ops, d->runs_either_way ? ops : none });
+	struct keys_txn txn = { compares, d->runs != IF_FALSE ? ops : none,
+		d->runs != IF_TRUE ? ops : none };
+	if (space != NULL)
+		RT_PUT(out, keys_txn_request, *space, txn);
+	else
+		RT_APPEND(out, keys_txn, &txn);
 	rt_buf_done(&d->compare);
 	rt_buf_done(&d->ops);
 	rt_buf_done(&d->body);
@@ -92,12 +104,20 @@ static void put_enqueue(const struct contender *c, struct rt_buf *out)
 	struct draft d;
 	struct rt_slice key = contender_key(c);
 	draft_begin(&d, key, KEYS_TARGET_CREATE_REVISION, 0);
-	d.runs_either_way = true; /* E1 */
+	d.runs = EITHER_WAY; /* E1 */
 	RT_PUT(&d.body, keys_put, .key = key, .value = rt_buf_view(&c->value), .lease = c->lease);
 	draft_add(&d, KEYS_OP_KIND_PUT);
 	RT_PUT(&d.body, keys_range, .span = only(key), .flags = KEYS_RANGE_FLAG_KEYS_ONLY);
 	draft_add(&d, KEYS_OP_KIND_RANGE);
-	draft_end(&d, c->space, out);
+	draft_end(&d, &c->space, out);
+}
+
+/* The keys of all contenders. The span points into `end`. */
+static struct keys_span queue_of(const struct contender *c, struct rt_buf *end)
+{
+	rt_buf_put(end, c->key.p, c->name_len);
+	rt_buf_char(end, '/' + 1);
+	return (struct keys_span){ rt_slice_of(c->key.p, end->len), rt_buf_view(end) };
 }
 
 /* Reads the contender just before this one, provided that this one is still there. */
@@ -105,25 +125,37 @@ static void put_look(const struct contender *c, struct rt_buf *out)
 {
 	struct draft d;
 	AUTO(rt_buf_done) struct rt_buf end = { .max = SIZE_MAX };
-	rt_buf_put(&end, c->key.p, c->name_len);
-	rt_buf_char(&end, '/' + 1);
 	draft_begin(&d, contender_key(c), KEYS_TARGET_CREATE_REVISION, c->created);
-	RT_PUT(&d.body, keys_range, .span = { rt_slice_of(c->key.p, end.len), rt_buf_view(&end) },
-		.limit = 1, .sort = KEYS_TARGET_CREATE_REVISION,
+	RT_PUT(&d.body, keys_range, .span = queue_of(c, &end), .limit = 1,
+		.sort = KEYS_TARGET_CREATE_REVISION,
 		.flags = KEYS_RANGE_FLAG_DESCENDING | KEYS_RANGE_FLAG_KEYS_ONLY,
 		.max_create_revision = c->created - 1);
 	draft_add(&d, KEYS_OP_KIND_RANGE);
-	draft_end(&d, c->space, out);
+	draft_end(&d, &c->space, out);
 }
 
 static void put_leave(
-	struct keys_space space, struct rt_slice key, int64_t queued, struct rt_buf *out)
+	const struct keys_space *space, struct rt_slice key, int64_t queued, struct rt_buf *out)
 {
 	struct draft d;
 	draft_begin(&d, key, KEYS_TARGET_MOD_REVISION, queued); /* E1 */
 	RT_PUT(&d.body, keys_delete, only(key), false);
 	draft_add(&d, KEYS_OP_KIND_DELETE);
 	draft_end(&d, space, out);
+}
+
+/* E2. A comparison holds for all keys or fails, so it fails if any is older. */
+static void put_leave_if_waiting(const struct contender *c, struct rt_buf *out)
+{
+	struct draft d;
+	AUTO(rt_buf_done) struct rt_buf end = { .max = SIZE_MAX };
+	draft_init(&d);
+	RT_PUT(&d.compare, keys_compare, queue_of(c, &end), KEYS_TARGET_CREATE_REVISION,
+		WIRE_COMPARE_RELATION_GREATER, c->created - 1, rt_slice_str(""));
+	d.runs = IF_FALSE;
+	put_leave(NULL, contender_key(c), c->queued, &d.body);
+	draft_add(&d, KEYS_OP_KIND_TXN);
+	draft_end(&d, &c->space, out);
 }
 
 int32_t contender_request(struct contender *c, struct rt_buf *out)
@@ -228,8 +260,10 @@ bool contender_look_again(struct contender *c)
 
 bool contender_leave(const struct contender *c, struct rt_buf *out)
 {
-	if (c->must_leave)
-		put_leave(c->space, contender_key(c), c->queued, out);
+	if (c->must_leave && c->queued == c->created)
+		put_leave(&c->space, contender_key(c), c->queued, out);
+	else if (c->must_leave)
+		put_leave_if_waiting(c, out);
 	return c->must_leave;
 }
 
@@ -237,6 +271,6 @@ bool contender_undo(struct keys_space space, struct rt_reader *answer, struct rt
 {
 	struct outcome own = outcome_of(answer);
 	if (own.succeeded) /* E2 */
-		put_leave(space, own.pair.key, own.pair.mod_revision, out);
+		put_leave(&space, own.pair.key, own.pair.mod_revision, out);
 	return own.succeeded;
 }

@@ -12,6 +12,7 @@ import time
 import pytest
 
 import command
+import disks
 import logins
 import pandotest
 import pki
@@ -329,6 +330,37 @@ def test_locks(t):
         c.call("/v3lockpb.Lock/Unlock", [(1, b"m/d")])
         t.eq(c.finish(repeated).status, OK, "a call that is cancelled late leaves the key to its repetition")
         queue(c, 16)  # it is there when the server stops
+
+
+def test_a_cancelled_repetition_leaves_the_holders_key(t):
+    """Its member has not applied the release yet, so it takes the key for a waiter's."""
+    def logged():
+        return pandotest.metric(server, "zk_pando_last_index")
+
+    port = web.Port()
+    with t.server({"etcdAddress": port.address}, start=False) as server:
+        faults = disks.Faults(t, server.folder)
+        disks.spawn(server, faults.env)
+        wait_until(lambda: port.status("/health") == 200, "the start")
+        for lease in 10, 11:
+            ask(port, "lease/grant", TTL=600, ID=lease)
+        ask(port, "lock/lock", name=b64("m"), lease=10)
+        with Connection(port) as c:
+            calls = []
+            for count in 1, 2:
+                calls.append(c.open(LOCK, framed([(1, b"m"), (2, 11)])))
+                c.flush()
+                wait_until(lambda: pandotest.metric(server, "zk_pando_key_watches") == count, "the call to wait")
+            before = logged()
+            faults.set("sync /data hang")
+            c.open("/v3lockpb.Lock/Unlock", framed([(1, b"m/a")]))
+            c.flush()
+            wait_until(lambda: logged() == before + 1, "the release")
+            c.cancel(calls[1])
+            c.flush()
+            wait_until(lambda: logged() == before + 2, "the cancellation")
+            faults.set("")
+            t.eq((c.finish(calls[0]).status, contenders(port, "m")), (OK, ["m/b"]), "the first call holds the lock")
 
 
 def test_elections(t):
