@@ -240,7 +240,7 @@ void run_conf_check_certificates(const struct run_conf *conf, const char *key, c
 			"ssl.keyStore.location",
 			run_conf_given_at(conf, key), key);
 	else if (run_conf_client_auth(conf, client_auth) != TLS_AUTH_NONE &&
-		 conf->client_tls.trust_store.path == NULL)
+		 tls_store_for_callers(&conf->client_tls)->path == NULL)
 		run_conf_fail(report,
 			"%s: %s would ask for client certificates that nothing can verify; set "
 			"ssl.caFile, or %s=none",
@@ -281,7 +281,7 @@ static void check_admin_tls(const struct run_conf *conf, struct run_conf_report 
 			"ssl.keyStore.location",
 			run_conf_given_at(conf, "admin.forceHttps"));
 	} else if (run_conf_admin_client_auth(conf) == TLS_AUTH_NEED &&
-		   tls->trust_store.path == NULL) {
+		   tls_store_for_callers(tls)->path == NULL) {
 		const char *key = need_at != NULL ? "admin.needClientAuth" : "httpsClientAuth";
 		run_conf_fail(report, "%s: %s needs a CA; set %scaFile",
 			run_conf_given_at(conf, key), key,

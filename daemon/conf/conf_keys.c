@@ -191,6 +191,9 @@ static const struct run_conf_key table[] = {
 	{ .name = "ssl.keyStore.password", PASSWORD(client_tls.key_store.password) },
 	USED("ssl.trustStore.location", "ssl.caFile", PATH, client_tls.trust_store.path, 0, 0, ""),
 	{ .name = "ssl.trustStore.password", PASSWORD(client_tls.trust_store.password) },
+	USED("ssl.server.trustStore.location", NULL, PATH, client_tls.server_trust_store.path, 0, 0,
+		""),
+	{ .name = "ssl.server.trustStore.password", PASSWORD(client_tls.server_trust_store.password) },
 	USED("ssl.crlFile", NULL, PATH, client_tls.crl_file, 0, 0, ""),
 	USED("ssl.protocol", NULL, STRING, client_tls.protocol, 0, 0, ""),
 	USED("ssl.enabledProtocols", NULL, STRING, client_tls.enabled_protocols, 0, 0, ""),
@@ -208,6 +211,13 @@ static const struct run_conf_key table[] = {
 	USED("ssl.quorum.trustStore.location", "ssl.quorum.caFile", PATH, peer_tls.trust_store.path,
 		0, 0, ""),
 	{ .name = "ssl.quorum.trustStore.password", PASSWORD(peer_tls.trust_store.password) },
+	USED("ssl.quorum.client.keyStore.location", NULL, PATH, peer_tls.client_key_store.path, 0, 0,
+		""),
+	{ .name = "ssl.quorum.client.keyStore.password", PASSWORD(peer_tls.client_key_store.password) },
+	USED("ssl.quorum.server.trustStore.location", NULL, PATH, peer_tls.server_trust_store.path, 0,
+		0, ""),
+	{ .name = "ssl.quorum.server.trustStore.password",
+		PASSWORD(peer_tls.server_trust_store.password) },
 	USED("ssl.quorum.crlFile", NULL, PATH, peer_tls.crl_file, 0, 0, ""),
 	USED("ssl.quorum.protocol", NULL, STRING, peer_tls.protocol, 0, 0, ""),
 	USED("ssl.quorum.enabledProtocols", NULL, STRING, peer_tls.enabled_protocols, 0, 0, ""),
@@ -215,8 +225,11 @@ static const struct run_conf_key table[] = {
 
 	/* TLS keys that have no effect, and those that ask for what pando does not do. */
 	IDLE("ssl.keyStore.type",
-		"ssl.trustStore.type ssl.quorum.keyStore.type ssl.quorum.trustStore.type",
+		"ssl.trustStore.type ssl.quorum.keyStore.type ssl.quorum.trustStore.type "
+		"ssl.server.trustStore.type ssl.quorum.server.trustStore.type "
+		"ssl.quorum.client.keyStore.type",
 		"PEM|PKCS12|JKS", "the format of a store is told from its contents"),
+	IDLE("ssl.client.keyStore.*", NULL, NULL, "only clients present that certificate"),
 	IDLE("ssl.hostnameVerification", NULL, "true|false",
 		"as in ZooKeeper, the server does not check the host names of clients"),
 	IDLE("ssl.quorum.clientAuth", "ssl.quorum.clientHostnameVerification", "need|true",
@@ -229,15 +242,17 @@ static const struct run_conf_key table[] = {
 	IDLE("sslQuorumReloadCertFiles", "client.certReload", "true",
 		"certificates are always reloaded when their files change"),
 	NOT("ssl.crl", "ssl.quorum.crl ssl.ocsp ssl.quorum.ocsp", "false",
-		"pandod does not fetch revocation data from the network; remove the key, and keep "
-		"the CRLs in ssl.crlFile or ssl.quorum.crlFile"),
+		"pandod does not fetch revocation data from the network; keep the CRLs in "
+		"ssl.crlFile or ssl.quorum.crlFile, and then set this to false"),
 	NOT("ssl.authProvider", NULL, "x509",
-		"certificates always give an x509 identity; remove the key"),
+		"every certificate from a trusted CA gives an x509 identity; once ACLs or roles "
+		"admit only the right ones, set this to x509"),
 	NOT("ssl.clientHostnameVerification", NULL, "false",
-		"the host names of clients are not checked; remove the key"),
+		"the host names of clients are not checked; once the CA or the roles admit only the "
+		"right ones, set this to false"),
 	NOT("ssl.*", NULL, NULL,
-		"ignoring an unknown TLS key could weaken security; check its spelling in "
-		"pando.conf(5), or remove it"),
+		"ignoring an unknown TLS key could weaken security; check its spelling, or find the "
+		"setting that replaces it, in pando.conf(5)"),
 
 	/* Logins. */
 	USED("java.security.auth.login.config", NULL, PATH, auth.jaas_path, 0, 0, ""),
@@ -422,6 +437,8 @@ static const struct run_conf_key table[] = {
 	/* Accepted: watching the server. */
 	IDLE("admin.*", NULL, NULL,
 		"the commands are read-only and always at /commands; the http keys set the limits"),
+	IDLE("metricsProvider.httpsPort", "metricsProvider.ssl.*", NULL,
+		"that port stays closed; httpsAddress serves the metrics over TLS, with the ssl. keys"),
 	IDLE("metricsProvider.*", NULL, NULL,
 		"Prometheus metrics are built in; metricsProvider.httpPort or httpAddress serves them"),
 	IDLE("pathStats.*", NULL, NULL, "pando keeps no per-path statistics"),

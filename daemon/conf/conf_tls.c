@@ -57,10 +57,15 @@ static void finish_group(
 	choose_versions(conf, group, report);
 	tls->key_store.password_path = conf->read_from[place_in(group, "keyStore.password")];
 	tls->trust_store.password_path = conf->read_from[place_in(group, "trustStore.password")];
+	tls->server_trust_store.password_path =
+		conf->read_from[place_in(group, "server.trustStore.password")];
+	if (tls == &conf->peer_tls)
+		tls->client_key_store.password_path =
+			conf->read_from[place_in(group, "client.keyStore.password")];
 	if (tls->key_file != NULL && tls->key_store.path == NULL)
 		run_conf_fail(report, "%s: %skeyFile needs %scertFile",
 			conf->set_at[place_in(group, "keyFile")], group->prefix, group->prefix);
-	if (tls->crl_file != NULL && tls->trust_store.path == NULL)
+	if (tls->crl_file != NULL && tls_store_for_callers(tls)->path == NULL)
 		run_conf_fail(report, "%s: %scrlFile needs %scaFile or %strustStore.location",
 			conf->set_at[place_in(group, "crlFile")], group->prefix, group->prefix,
 			group->prefix);
@@ -85,7 +90,7 @@ static void check_clients(const struct run_conf *conf, struct run_conf_report *r
 		run_conf_fail(report,
 			"%s: %s needs a certificate; set ssl.certFile and ssl.keyFile, or ssl.keyStore.location",
 			run_conf_given_at(conf, key), key);
-	else if (tls->trust_store.path == NULL && tls->client_auth != TLS_AUTH_NONE)
+	else if (tls_store_for_callers(tls)->path == NULL && tls->client_auth != TLS_AUTH_NONE)
 		run_conf_fail(report,
 			"%s: %s needs a CA for clients' certificates; set ssl.caFile or ssl.trustStore.location, "
 			"or ssl.clientAuth=none",

@@ -34,6 +34,7 @@ export OPENSSL_CONF=/dev/null
 new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365"
 $new -subj /CN=ca -addext basicConstraints=CA:true -keyout ca.key -out ca.crt
 $new -subj /CN=zoo1 -addext subjectAltName=DNS:zoo1 -CA ca.crt -CAkey ca.key -keyout server.key -out server.crt
+cat server.crt server.key >dialling.pem
 touch index && printf '[ca]\ndatabase=index\n' >ca.conf
 openssl ca -config ca.conf -name ca -gencrl -md sha256 -crldays 365 -cert ca.crt -keyfile ca.key -out crl.pem
 for key in peers.secret backup.key audit.key password; do openssl rand -hex 32 >$key; done
@@ -206,7 +207,7 @@ def test_every_path_of_the_sample_works_and_is_checked(t, host):
     drop_in(host, f"ReadWritePaths={paths['dataLogDir']}")
     features = ["serverId=1", "standaloneEnabled=no", "reconfigEnabled=yes", "bootstrapWaitMs=0", "sslQuorum=true",
                 "secureClientPort=2281", "audit.enable=yes", "httpDecryptRoots=/config"]
-    with_certificates = [key for key in paths if key != "ssl.quorum.secretFile"]
+    with_certificates = [key for key in paths if key not in ("ssl.quorum.secretFile", "ssl.server.trustStore.location")]
     with_secret = [key for key in paths if key not in with_certificates or "quorum" not in key]
     untried = {key for key, path in paths.items() if path.startswith("/etc/pando/")}
     for chosen in (with_certificates, with_secret):

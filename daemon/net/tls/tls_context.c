@@ -49,7 +49,9 @@ static uint64_t stamp_of(const struct tls_settings *settings)
 {
 	const char *paths[] = { settings->key_store.path, settings->key_store.password_path,
 		settings->trust_store.path, settings->trust_store.password_path, settings->key_file,
-		settings->crl_file, settings->secret_file };
+		settings->crl_file, settings->secret_file, settings->client_key_store.path,
+		settings->client_key_store.password_path, settings->server_trust_store.path,
+		settings->server_trust_store.password_path };
 	uint64_t stamp = 0;
 	for (size_t i = 0; i < countof(paths); i++) {
 		struct stat st;
@@ -63,13 +65,13 @@ static uint64_t stamp_of(const struct tls_settings *settings)
 }
 
 /* Members trust the same CAs, so one can tell what the others will think of its certificate. */
-static int verify_own(SSL_CTX *ctx, int purpose)
+static int verify_own(SSL_CTX *ctx, SSL_CTX *judge, int purpose)
 {
 	STACK_OF(X509) *chain = NULL;
 	X509_STORE_CTX *check = X509_STORE_CTX_new();
 	int error = X509_V_ERR_UNSPECIFIED;
 	if (check != NULL && SSL_CTX_get0_chain_certs(ctx, &chain) == 1 &&
-		X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx),
+		X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(judge),
 			SSL_CTX_get0_certificate(ctx), chain) == 1 &&
 		X509_STORE_CTX_set_purpose(check, purpose) == 1) {
 		X509_STORE_CTX_set_flags(check, X509_V_FLAG_PARTIAL_CHAIN);
@@ -95,8 +97,10 @@ static bool has_suite_for_key(SSL_CTX *ctx)
 }
 
 /* Why the other side would refuse the server's certificate; NULL if nothing is known against it. */
-static const char *certificate_flaw(const struct tls_context *context, SSL_CTX *ctx)
+static const char *certificate_flaw(
+	const struct tls_context *context, const struct tls_credentials *credentials)
 {
+	SSL_CTX *ctx = credentials->ctx, *dialling = credentials->dialling_ctx;
 	X509 *own = SSL_CTX_get0_certificate(ctx);
 	if (own == NULL)
 		return NULL;
@@ -110,7 +114,11 @@ static const char *certificate_flaw(const struct tls_context *context, SSL_CTX *
 		return "has a type of key (RSA or EC) that none of the configured ciphersuites can use";
 	if (context->port != TLS_PEERS)
 		return NULL;
-	int error = verify_own(ctx, X509_PURPOSE_SSL_CLIENT);
+	int error = verify_own(dialling ?: ctx, ctx, X509_PURPOSE_SSL_CLIENT);
+	if (error != X509_V_OK && context->settings->client_key_store.path != NULL)
+		return "goes with one in ssl.quorum.client.keyStore.location that is not a valid client's";
+	if (error == X509_V_OK && dialling != NULL)
+		error = verify_own(ctx, dialling, X509_PURPOSE_SSL_SERVER);
 	if (error == X509_V_ERR_INVALID_PURPOSE)
 		return "is not a member's (it needs the extended key usages serverAuth and clientAuth)";
 	if (error == X509_V_ERR_CERT_HAS_EXPIRED)
@@ -158,7 +166,7 @@ static void warn_of_expiry(struct tls_context *context)
 			settings->key_store.path, "renew it");
 	if (is_warning_due(current->trusted.warning_s, &context->warn.trusted_ms))
 		warn_of_certificate(context, &current->trusted, "a CA in",
-			settings->trust_store.path,
+			tls_store_for_callers(settings)->path,
 			"renew it, or remove it if no certificate depends on it");
 	if (is_warning_due(current->crl_expiry_s, &context->warn.crl_ms))
 		say(RUN_CONF_ERROR,
@@ -190,7 +198,7 @@ int tls_context_new(const struct tls_settings *settings, enum tls_port port, con
 	pthread_mutex_init(&context->mutex, NULL);
 	tls_established_init(&context->established);
 	/* Only a warning: the member may still be of use on its other ports, and a reload can cure it. */
-	const char *flaw = certificate_flaw(context, loaded.ctx);
+	const char *flaw = certificate_flaw(context, &loaded);
 	if (flaw != NULL)
 		say(RUN_CONF_WARN,
 			"TLS for %s: the certificate in %s %s; %s may refuse this server",
@@ -204,16 +212,16 @@ void tls_context_free(struct tls_context *context)
 {
 	if (context == NULL)
 		return;
-	SSL_CTX_free(context->current.ctx);
+	tls_credentials_done(&context->current);
 	pthread_mutex_destroy(&context->mutex);
 	tls_established_done(&context->established);
 	rt_free(context);
 }
 
-SSL_CTX *tls_context_acquire(struct tls_context *context)
+SSL_CTX *tls_context_acquire(struct tls_context *context, bool as_client)
 {
 	pthread_mutex_lock(&context->mutex);
-	SSL_CTX *ctx = context->current.ctx;
+	SSL_CTX *ctx = (as_client ? context->current.dialling_ctx : NULL) ?: context->current.ctx;
 	bool counted = SSL_CTX_up_ref(ctx) == 1;
 	pthread_mutex_unlock(&context->mutex);
 	ASSERT(counted);
@@ -225,7 +233,7 @@ void tls_context_add_established(
 	struct tls_context *context, struct tls_connection *connection, const SSL *ssl)
 {
 	tls_established_add(&context->established, connection, ssl);
-	SSL_CTX *current = tls_context_acquire(context);
+	SSL_CTX *current = tls_context_acquire(context, !SSL_is_server(ssl));
 	if (current != SSL_get_SSL_CTX(ssl))
 		tls_established_end_revoked(&context->established, current, connection);
 	SSL_CTX_free(current);
@@ -235,8 +243,8 @@ void tls_context_add_established(
 static int check_not_worse(const struct tls_context *context, const struct tls_credentials *next,
 	struct rt_err *ret_err)
 {
-	const char *flaw = certificate_flaw(context, next->ctx);
-	if (flaw != NULL && certificate_flaw(context, context->current.ctx) == NULL)
+	const char *flaw = certificate_flaw(context, next);
+	if (flaw != NULL && certificate_flaw(context, &context->current) == NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL, "the certificate in %s %s",
 			context->settings->key_store.path, flaw);
 	if (has_passed(next->crl_expiry_s) && !has_passed(context->current.crl_expiry_s))
@@ -253,10 +261,10 @@ static void reload(struct tls_context *context, bool report_failure)
 		    check_not_worse(context, &next, &err) == 0;
 	/* Files that changed meanwhile may have given a mix of old and new. The next calls see that. */
 	if (stamp_of(context->settings) != context->tried_stamp) {
-		SSL_CTX_free(next.ctx);
+		tls_credentials_done(&next);
 		return;
 	}
-	SSL_CTX *unused = good ? context->current.ctx : next.ctx;
+	struct tls_credentials unused = good ? context->current : next;
 	pthread_mutex_lock(&context->mutex);
 	if (good)
 		context->current = next;
@@ -264,12 +272,14 @@ static void reload(struct tls_context *context, bool report_failure)
 	context->stats.last_reload_failed = !good;
 	context->stats.reload_failures += !good && report_failure;
 	pthread_mutex_unlock(&context->mutex);
-	SSL_CTX_free(unused);
+	tls_credentials_done(&unused);
 	context->retry_ms = good ? INT64_MAX : run_now_ms() + RETRY_MS;
 	if (good) {
 		context->warn = (struct next_warnings){ 0 };
 		say(RUN_CONF_INFO, "TLS for %s: reloaded the files", audience(context));
 		tls_established_end_revoked(&context->established, next.ctx, NULL);
+		if (next.dialling_ctx != NULL)
+			tls_established_end_revoked(&context->established, next.dialling_ctx, NULL);
 	} else if (report_failure) {
 		say(RUN_CONF_ERROR, "TLS for %s: reload failed, the previous files stay in use: %s",
 			audience(context), err.text);

@@ -25,7 +25,7 @@ void tls_context_free(struct tls_context *context);
 
 /* A new reference to the current SSL_CTX, which the caller releases with SSL_CTX_free and must not
  * modify. Acquire one for each connection, so that reloads take effect. */
-SSL_CTX *tls_context_acquire(struct tls_context *context);
+SSL_CTX *tls_context_acquire(struct tls_context *context, bool as_client);
 
 #define TLS_REFRESH_MS 500
 /* Call every TLS_REFRESH_MS. Reloads when the files have changed and then stayed the same for one

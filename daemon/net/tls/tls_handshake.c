@@ -43,7 +43,7 @@ struct tls_stream *tls_handshake_begin(struct tls_context *context, int fd, bool
 	static const int modes[] = { [TLS_AUTH_NONE] = SSL_VERIFY_NONE,
 		[TLS_AUTH_WANT] = SSL_VERIFY_PEER,
 		[TLS_AUTH_NEED] = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT };
-	SSL_CTX *ctx = tls_context_acquire(context);
+	SSL_CTX *ctx = tls_context_acquire(context, as_client);
 	SSL *ssl = SSL_new(ctx);
 	SSL_CTX_free(ctx);
 	if (ssl == NULL)

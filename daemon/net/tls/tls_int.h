@@ -47,6 +47,7 @@ struct tls_expiry {
 /* Times are seconds since 1970, and 0 for never. */
 struct tls_credentials {
 	SSL_CTX *ctx;
+	SSL_CTX *dialling_ctx; /* NULL unless members have other files for that */
 	struct tls_expiry own, trusted;
 	uint64_t crl_expiry_s, delta_expiry_s; /* of the first complete CRL, and delta CRL */
 	uint64_t crl_warning_s;                /* as in tls_expiry */
@@ -54,7 +55,9 @@ struct tls_credentials {
 	uint64_t revocations;                  /* see tls_stats */
 };
 
-/* Reads the files into a new SSL_CTX, which the caller owns. Only the first load logs warnings
+void tls_credentials_done(struct tls_credentials *credentials);
+
+/* Reads the files into new credentials, which the caller owns. Only the first load logs warnings
  * about the settings; later ones read the password files again. */
 __attribute__((warn_unused_result)) int tls_load(const struct tls_settings *settings,
 	enum tls_port port, bool first, struct tls_credentials *ret, struct rt_err *ret_err);

@@ -18,7 +18,7 @@
 struct loader {
 	const struct tls_settings *settings;
 	enum tls_port port;
-	bool first;
+	bool first, is_dialling;
 	struct tls_credentials made;
 	struct rt_err what; /* the key and the file being read */
 	struct rt_err *err;
@@ -63,7 +63,10 @@ static int read_bundle(struct loader *l, const char *key, const struct tls_store
 	int result = 0;
 	begin_file(l, key, store->path);
 	rt_err_set(&password_key, 0, "%s%s.password", tls_key_prefix(l->port),
-		source.needs & TLS_TRUSTED ? "trustStore" : "keyStore");
+		store == &l->settings->server_trust_store ? "server.trustStore"
+		: store == &l->settings->client_key_store ? "client.keyStore"
+		: source.needs & TLS_TRUSTED              ? "trustStore"
+							  : "keyStore");
 	if (!l->first && store->password_path != NULL && is_regular(store->password_path))
 		result = secret_read(
 			store->password_path, l->what.text, SECRET_LINE, &password, l->err);
@@ -108,12 +111,14 @@ static int use_key_pair(
 	struct loader *l, const struct tls_bundle *certificates, const struct tls_bundle *keys)
 {
 	SSL_CTX *ctx = l->made.ctx;
-	unsigned uses = l->port == TLS_PEERS ? TLS_FOR_SERVER | TLS_FOR_CLIENT : TLS_FOR_SERVER;
+	unsigned uses = l->is_dialling ? TLS_FOR_CLIENT : TLS_FOR_SERVER;
+	if (l->port == TLS_PEERS && l->settings->client_key_store.path == NULL)
+		uses = TLS_FOR_SERVER | TLS_FOR_CLIENT;
 	struct tls_key_pair pair;
 	if (!tls_choose_key_pair(certificates, keys, uses, &pair))
 		return fail(
 			l, "the private key does not match the certificate; replace both together");
-	l->made.choose_again_s = pair.choose_again_s;
+	tls_keep_earlier(&l->made.choose_again_s, pair.choose_again_s);
 	STACK_OF(X509) *chain = tls_chain_of(pair.certificate, certificates);
 	bool good = chain != NULL && SSL_CTX_use_certificate(ctx, pair.certificate) == 1 &&
 		    SSL_CTX_use_PrivateKey(ctx, pair.key) == 1 &&
@@ -133,8 +138,13 @@ static int load_key_pair(struct loader *l)
 	struct tls_bundle own = { 0 }, separate = { 0 };
 	struct tls_store key_file = settings->key_store;
 	key_file.path = settings->key_file;
-	bool apart = key_file.path != NULL;
-	int result = read_bundle(l, apart ? "certFile" : "keyStore.location", &settings->key_store,
+	bool is_clients = l->is_dialling && settings->client_key_store.path != NULL;
+	bool apart = key_file.path != NULL && !is_clients;
+	int result = read_bundle(l,
+		is_clients ? "client.keyStore.location"
+		: apart    ? "certFile"
+			   : "keyStore.location",
+		is_clients ? &settings->client_key_store : &settings->key_store,
 		(struct tls_source){ .needs = TLS_CERTIFICATES, .wants = apart ? 0 : TLS_KEYS },
 		&own);
 	if (result == 0 && apart)
@@ -194,10 +204,13 @@ static int load_trust(struct loader *l)
 	SSL_CTX *ctx = l->made.ctx;
 	struct tls_bundle file = { 0 }, crls = { 0 };
 	bool has_crls = l->settings->crl_file != NULL;
+	const struct tls_store *store = l->is_dialling ? &l->settings->trust_store
+						       : tls_store_for_callers(l->settings);
 	int result = read_bundle(l,
-		l->settings->key_file != NULL ? "caFile" : "trustStore.location",
-		&l->settings->trust_store,
-		(struct tls_source){ .needs = TLS_TRUSTED, .wants = TLS_CRLS }, &file);
+		store != &l->settings->trust_store ? "server.trustStore.location"
+		: l->settings->key_file != NULL    ? "caFile"
+						   : "trustStore.location",
+		store, (struct tls_source){ .needs = TLS_TRUSTED, .wants = TLS_CRLS }, &file);
 	if (result == 0)
 		warn_of_trust_store(l, &file);
 	l->made.revocations = tls_count_revocations(file.crls);
@@ -220,7 +233,7 @@ static int load_trust(struct loader *l)
 }
 
 /* A member that dials is a TLS client. What tells it from other clients of the same CA is that its
- * certificate is good for a server as well. */
+ * certificate is good for a server as well. Where members have another one for dialling, only its name does. */
 static int verify_peer(int good, X509_STORE_CTX *check)
 {
 	if (!tls_revocation_verify(good, check))
@@ -239,11 +252,13 @@ static int load_certificates(struct loader *l)
 		[TLS_AUTH_NEED] = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
 	};
 	if (l->port == TLS_PEERS)
-		SSL_CTX_set_verify(l->made.ctx, modes[TLS_AUTH_NEED], verify_peer);
+		SSL_CTX_set_verify(l->made.ctx, modes[TLS_AUTH_NEED],
+			l->settings->client_key_store.path != NULL ? tls_revocation_verify
+								   : verify_peer);
 	else
 		SSL_CTX_set_verify(
 			l->made.ctx, modes[l->settings->client_auth], tls_revocation_verify);
-	int result = l->settings->trust_store.path != NULL ? load_trust(l) : 0;
+	int result = tls_store_for_callers(l->settings)->path != NULL ? load_trust(l) : 0;
 	return result == 0 ? load_key_pair(l) : result;
 }
 
@@ -326,25 +341,44 @@ static bool set_options(SSL_CTX *ctx)
 	return SSL_CTX_set_num_tickets(ctx, 0) == 1 && SSL_CTX_set_dh_auto(ctx, 1) == 1;
 }
 
+/* Sets made.ctx, which may be left incomplete. */
+static int load_role(struct loader *l)
+{
+	l->made.ctx = SSL_CTX_new(TLS_method());
+	if (l->made.ctx == NULL || !set_options(l->made.ctx))
+		return rt_err_set(l->err, PANDO_EIO,
+			"cannot set up TLS: %s; check OpenSSL's configuration (openssl.cnf)",
+			tls_error_text(ERR_peek_last_error()));
+	if (l->settings->secret_file != NULL)
+		return load_secrets(l);
+	return choose_protocols(l) ?: load_certificates(l);
+}
+
+void tls_credentials_done(struct tls_credentials *credentials)
+{
+	SSL_CTX_free(credentials->ctx);
+	SSL_CTX_free(credentials->dialling_ctx);
+}
+
 int tls_load(const struct tls_settings *settings, enum tls_port port, bool first,
 	struct tls_credentials *ret, struct rt_err *ret_err)
 {
 	struct loader l = { .settings = settings, .port = port, .first = first, .err = ret_err };
 	secret_forbid_core_dumps();
-	l.made.ctx = SSL_CTX_new(TLS_method());
 	int result = 0;
-	if (l.made.ctx == NULL || !set_options(l.made.ctx))
-		result = rt_err_set(ret_err, PANDO_EIO,
-			"cannot set up TLS: %s; check OpenSSL's configuration (openssl.cnf)",
-			tls_error_text(ERR_peek_last_error()));
-	else if (settings->secret_file != NULL)
-		result = load_secrets(&l);
-	else if ((result = choose_protocols(&l)) == 0)
-		result = load_certificates(&l);
+	l.is_dialling = port == TLS_PEERS && (settings->client_key_store.path != NULL ||
+						     settings->server_trust_store.path != NULL);
+	if (l.is_dialling) {
+		result = load_role(&l);
+		l.made.dialling_ctx = l.made.ctx;
+		l.made.ctx = NULL;
+		l.is_dialling = false;
+	}
+	result = result ?: load_role(&l);
 	ERR_clear_error();
 	if (result == 0)
 		*ret = l.made;
 	else
-		SSL_CTX_free(l.made.ctx);
+		tls_credentials_done(&l.made);
 	return result;
 }

@@ -12,6 +12,7 @@ import pytest
 
 import pki
 import zkwire
+from command import expect, pando
 from ensemble import Ensemble
 from pandotest import free_port, wait_until
 from roaming import Load
@@ -246,3 +247,30 @@ def test_warning(t, site):
         with t.server({"standaloneEnabled": "false", "bootstrapWaitMs": 0,
                        "server.1": "localhost:%d:1" % free_port(), **settings}) as server:
             t.eq(WARNING in server.stderr(), warned, "the warning with %r" % settings)
+
+
+def test_a_certificate_for_each_direction(t, site):
+    """As ZooKeeper 3.10 has it, for a public CA that issues no clientAuth."""
+    def dialling(name, number, ca=site.other_ca):
+        who = ca.issue(name, [site.host(number)], usage="clientAuth")
+        return {QUORUM + "client.keyStore.location": site.joined(name + ".pem", who.cert, who.key)}
+
+    with site.ensemble(t, {"sslQuorum": "true", QUORUM + "server.trustStore.location": site.other_ca.cert}) as e:
+        for server in e:
+            serving = site.ca.issue(f"serving{server.number}", [server.host], usage="serverAuth")
+            server.own = site.ca.settings(serving, QUORUM) | dialling(f"dialling{server.number}", server.number)
+        start(e)
+        t.ok(not any("may refuse this server" in server.stderr() for server in e), "no warning")
+        good = e[3].own
+        is_refused(t, e, e[1], e[3], good | dialling("namesake", 4), "name", "")
+        is_refused(t, e, e[1], e[3], good | dialling("stranger", 3, site.ca), "untrusted", "")
+
+
+def test_a_trust_store_for_clients(t, site):
+    port = free_port()
+    settings = {**site.ca.settings(site.server), "ssl.server.trustStore.location": site.other_ca.cert}
+    with t.server({"secureClientPort": port, **settings}):
+        for ca, status in (site.other_ca, 0), (site.ca, 7):
+            who = ca.client("caller")
+            expect(t, pando("-s", f"127.0.0.1:{port}", "--ca", site.ca.cert, "--cert", who.cert, "--key", who.key,
+                            "--timeout", "5s", "whoami"), status)
