@@ -6,6 +6,7 @@
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 #define VERSION "1.7.3" /* of the Consul whose answers these are compared with */
 #define NOT_OFFERED                                                                                \
@@ -69,6 +70,18 @@ static void add_gossip_fields(json_t *member)
 	os_json_set(member, "Tags", json_object());
 }
 
+/* Consul has an agent on each host, so tools compare that name with a lock's to see whether they hold it. */
+char *consul_node_of(const struct consul *consul, const struct http_request *req)
+{
+	const char *address = http_caller(req)->address;
+	if (consul->options.is_own_address(address))
+		return rt_strdup(consul->options.node_name);
+	char *name = rt_format("client-%s", address);
+	for (char *at = name; (at = strpbrk(at, ".:")) != NULL;)
+		*at = '-';
+	return name;
+}
+
 /* `consul lock` and `consul watch` read the node's name, Patroni the shortest TTL, and Vault the address. */
 static void serve_self(struct http_request *req, void *arg)
 {
@@ -80,14 +93,15 @@ static void serve_self(struct http_request *req, void *arg)
 	}
 	AUTO(rt_buf_done) struct rt_buf host = { .max = SIZE_MAX };
 	options->own_host(options->arg, &host);
+	AUTO(rt_freep) char *node = consul_node_of(consul, req);
 	json_t *config = json_object(), *member = json_object(), *self = json_object();
 	os_json_set(config, "Datacenter", os_json_text(rt_slice_str(options->datacenter)));
-	os_json_set(config, "NodeName", os_json_text(rt_slice_str(options->node_name)));
+	os_json_set(config, "NodeName", os_json_text(rt_slice_str(node)));
 	os_json_set(config, "Revision", json_string(""));
 	os_json_set(config, "Server", json_true());
 	os_json_set(config, "Version", json_string(VERSION));
 	os_json_set(config, "SessionTTLMin", json_integer(CONSUL_TTL_MIN_MS * INT64_C(1000000)));
-	os_json_set(member, "Name", os_json_text(rt_slice_str(options->node_name)));
+	os_json_set(member, "Name", os_json_text(rt_slice_str(node)));
 	os_json_set(member, "Addr", os_json_text(rt_buf_view(&host)));
 	add_gossip_fields(member);
 	os_json_set(self, "Config", config);
@@ -117,6 +131,12 @@ static void serve_services(struct http_request *req, void *arg)
 		reply_services(call);
 }
 
+/* Scripts wait for this to succeed. */
+static void serve_root(struct http_request *req, void *arg)
+{
+	consul_reply_text(req, 200, "Consul Agent");
+}
+
 static void serve_other(struct http_request *req, void *arg)
 {
 	consul_reply_text(req, 501, NOT_OFFERED);
@@ -142,6 +162,7 @@ static void add_routes(struct consul *consul)
 		{ "/v1/status/leader", serve_leader, HTTP_GET, true },
 		{ "/v1/status/peers", serve_peers, HTTP_GET, true },
 		{ "/v1/agent/self", serve_self, HTTP_GET, true },
+		{ "/", serve_root, HTTP_GET, true },
 		{ "/v1", serve_other, HTTP_GET | HTTP_POST | HTTP_PUT | HTTP_DELETE, false },
 	};
 	for (size_t i = 0; i < countof(routes); i++)

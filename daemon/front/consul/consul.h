@@ -23,6 +23,8 @@ struct consul_options {
 	/* How long ago this member last knew of a leader with a quorum; very long if never. */
 	int64_t (*since_contact_ms)(void *arg);
 	const char *(*fault)(void *arg); /* why the keyspace is unusable (static), or NULL */
+	/* Whether an address, in digits, is one of this machine's. */
+	bool (*is_own_address)(const char *address);
 	/* Appends the name or address of this member. */
 	void (*own_host)(void *arg, struct rt_buf *out);
 	void (*peers)(void *arg, consul_peer_fn *add, void *sink);

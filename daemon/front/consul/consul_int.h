@@ -154,4 +154,7 @@ http_handler_fn consul_serve_kv, consul_serve_txn;
 http_handler_fn consul_create_session, consul_renew_session, consul_destroy_session;
 http_handler_fn consul_get_session, consul_list_sessions, consul_list_node_sessions;
 
+/* The name of the caller's node, for rt_free: this member's for a local caller, and else one for each address. */
+char *consul_node_of(const struct consul *consul, const struct http_request *req);
+
 #endif

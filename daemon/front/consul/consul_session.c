@@ -108,8 +108,8 @@ void consul_create_session(struct http_request *req, void *arg)
 	struct keys_lease lease;
 	struct consul_error error;
 	rt_buf_init(&body, SIZE_MAX);
-	if (consul_session_parse(
-		    http_body(req), consul->options.node_name, &note, &lease, &error)) {
+	AUTO(rt_freep) char *node = consul_node_of(consul, req);
+	if (consul_session_parse(http_body(req), node, &note, &lease, &error)) {
 		RT_PUT(&body, keys_grant_request, port_space(consul->port, false), lease);
 		consul_send(call, WIRE_OP_PANDO_KEYS_GRANT, &body, KEYS_STATUS_OK, on_created);
 	} else {
