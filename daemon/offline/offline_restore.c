@@ -311,7 +311,9 @@ static void report(const struct restore *v, const struct run_conf *conf)
 	if (v->has_accounts)
 		rt_buf_str(&out,
 			"passwords, tokens and accounts that were revoked after the backup are valid again; "
-			"revoke them once more\n");
+			"revoke them once more\n"
+			"passwords, tokens and accounts that were added after the backup are gone; "
+			"add them again, or their clients cannot log in\n");
 	founding_describe_wait(v->wait_ms, &out);
 	if (conf->member_count > 1)
 		rt_buf_str(&out,

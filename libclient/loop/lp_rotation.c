@@ -2,8 +2,9 @@
  *
  * A session that is resumed with a wrong password ends. So a changed login is first proved on a spare connection, and
  * until that succeeds the session keeps the old one. For a new password of the same account it then reconnects, which
- * pandod makes safe for requests in flight, and which leaves no connection that the old password has opened. Any other
- * login may lack the session's rights, and its watches would fall silent. That one waits until a connection is lost. */
+ * pandod makes safe for requests in flight, and which leaves no connection that the old password has opened. A
+ * password that is no account's waits until a connection is lost. A login with another name waits for the next session:
+ * it may lack this one's rights, so its watches would fall silent while it keeps its locks. */
 #include <string.h>
 
 #include "libclient/loop/lp.h"
@@ -16,6 +17,14 @@ static const char moving_text[] = "reconnecting to log in with a new password";
 static void take(struct lp_secret *identity, const char *text)
 {
 	memcpy(identity->in_use, text, strlen(text) + 1);
+}
+
+/* Whether the session could use that login in place of its own. */
+static bool is_successor(const struct lp *lp, const char *identity)
+{
+	const char *name = lp->rotation.name;
+	return strncmp(identity, name, strlen(name)) == 0 &&
+	       strcmp(identity, lp->identity->in_use) != 0;
 }
 
 static void start_proof(struct lp *lp)
@@ -43,10 +52,11 @@ static const char *log_in(struct lp *lp)
 const char *lp_rotation_identity(struct lp *lp)
 {
 	const char *in_file = lp_secret_refresh(lp->identity);
-	if (lp->identity->in_use[0] == '\0' || !lp->rotation.is_pandod)
+	if (lp->identity->in_use[0] == '\0' ||
+		(!lp->rotation.is_pandod && is_successor(lp, in_file)))
 		take(lp->identity, in_file);
 	lp->rotation.is_awaited = false;
-	if (strcmp(in_file, lp->identity->in_use) != 0) {
+	if (is_successor(lp, in_file)) {
 		start_proof(lp);
 		lp->rotation.is_awaited = lp->rotation.proof != NULL;
 		/* Servers delay refusals, so the login cannot wait for every answer. */
@@ -78,8 +88,7 @@ static void prove(struct lp *lp, int64_t now_ms)
 static bool take_proof(struct lp *lp)
 {
 	struct lp_job *proof = lp->rotation.proof;
-	const char *name = lp->rotation.name;
-	bool should_move = proof->is_account && strncmp(proof->identity, name, strlen(name)) == 0;
+	bool should_move = proof->is_account;
 	take(lp->identity, proof->identity);
 	lp_job_free(proof);
 	lp->rotation.proof = NULL;
@@ -122,7 +131,7 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 	if (now_ms < r->look_ms)
 		return;
 	r->look_ms = now_ms + LOOK_MS;
-	if (strcmp(lp_secret_refresh(lp->identity), lp->identity->in_use) != 0 &&
+	if (is_successor(lp, lp_secret_poll(lp->identity)) &&
 		(r->proof == NULL || lp_job_done(r->proof)))
 		prove(lp, now_ms);
 }

@@ -3,11 +3,13 @@
 import contextlib
 import os
 import tempfile
+import time
 
 import pytest
 
 import accounts
 import built
+import disks
 import logins
 import pandotest
 import pki
@@ -149,6 +151,22 @@ def test_unusable_file(t):
         server.restart()
         for program in programs:
             comes_back(t, program)
+
+
+def test_a_file_that_hangs(t):
+    with t.server(ACCOUNTS) as server, contextlib.ExitStack() as stack:
+        set_password(server, "one")
+        faults, file = disks.Faults(t, server.folder), logins.write("hanging", "digest:app:one")
+        program = stack.enter_context(Service([*faults.prefix(), TOOL, "-s", server.hosts, "--auth-file", file,
+                                               "--session", "4s", "elect", "/hangs", *JOB], env=environment()))
+        says(t, program, "started")
+        faults.set("read hanging hang")
+        before = pandotest.metric(server, "zk_packets_sent")
+        with accounts.client(server, "app:one") as witness:
+            t.eventually(lambda: time.sleep(1) or not witness.must("children", "/hangs")
+                         or pandotest.metric(server, "zk_packets_sent") > before + 30, "some seconds")
+            t.eq(len(witness.must("children", "/hangs")), 1, "it still leads")
+        faults.set("")
 
 
 def test_sasl_and_certificates(t):

@@ -188,8 +188,9 @@ bool pando_tls_rejected(struct pando *c);
 /* Logs in with the identity in a regular file of one line, of up to 1023 bytes: `SCHEME:ID`, such as
  * `digest:ann:secret`, or just a password without a colon if the file is named `USER.password`. The file is read now,
  * and then every second, so a new password needs no restart. The client tries a changed password on a spare connection,
- * and uses it only if pandod accepts it: at once for the same account, by reconnecting, and otherwise from the next
- * connection on. While the file is unusable, its last contents count.
+ * and uses it only if pandod accepts it: at once for an account, by reconnecting, and otherwise from the next
+ * connection on. Another name is used only by the next session. While the file is unusable or hangs, its last contents
+ * count.
  * The call can fail with PANDO_NO_MEMORY, PANDO_WRONG_TIME after the start, or PANDO_INVALID if the file is unusable
  * now, in which case pando_trouble says why. */
 int pando_set_auth_file(struct pando *c, const char *path);

@@ -378,18 +378,12 @@ def test_another_login_in_the_file(t):
     with s.server:
         own, other = s.team("app"), s.team("other")
         s.run("access close")
-        with leader_by_file(t, s, own) as (file, leader), client(s.server, "root:secret") as root:
-            def zxid():
-                return int(re.search(r"Zxid: (\w+)", s.server.word("srvr"))[1], 16)
-            before = zxid()
+        with leader_by_file(t, s, own) as (file, leader):
             file.write_text("digest:" + other)
-            t.eventually(lambda: zxid() >= before + 2, "the spare session has come and gone")
-            password = s.run("user passwd -g --keep-old other").strip()
-            before = zxid()
-            file.write_text("digest:other:" + password)
-            t.eventually(lambda: zxid() >= before + 2, "and the next")
+            s.server.restart()
+            t.eventually(lambda: re.search(" (app|other)\n", s.run("sessions")), "it is back")
             s.run("sessions", " app\n")
-            root.must("delete", "/app/e/" + s.run("ls /app/e").strip(), -1)
+            s.run("delete --force /app/e/" + s.run("ls /app/e").strip())
             t.ok(leader.wait(PATIENCE) != 0, "it notices its loss")
 
 
@@ -498,3 +492,33 @@ def test_strict_without_conf(t):
     with Ensemble(t.server_class, 3, {"4lw.commands.whitelist": "srvr,mntr", "unsafeNoFsync": "yes"}) as members:
         members.wait_whole()
         t.eventually(lambda: pando(members[1], "status", "--strict")[0] == 0, "status --strict with one server")
+
+
+class Outage(Proxy):
+    """Closes each new connection while it lasts."""
+
+    lasts, attempts = False, 0
+
+    def _serve(self, client):
+        self.attempts += 1
+        if self.lasts:
+            client.close()
+        else:
+            super()._serve(client)
+
+
+def test_the_wait_for_old_passwords_outlasts_an_outage(t):
+    s = TeamServer(t)
+    with s.server:
+        old = s.team("app")
+        s.run("user passwd -g --keep-old app")
+        env = environment(s.server, PANDO_AUTH="digest:root:secret")
+        with client(s.server, old) as laggard, Outage(s.server.address) as link, subprocess.Popen(
+                [TOOL, "-s", link.hosts, "user", "passwd", "--drop-old", "--wait", "10m", "app"], env=env) as waiter:
+            t.eventually(lambda: link.attempts > 4, "it asks")
+            link.lasts, before = True, link.attempts
+            link.cut()
+            t.eventually(lambda: link.attempts > before + 10 or waiter.poll() is not None, "it asks in vain")
+            link.lasts = False
+            laggard.close_session()
+            t.eq(waiter.wait(), 0, "its status")

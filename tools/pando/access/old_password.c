@@ -15,20 +15,25 @@ static void take_sessions(char *lines, const char *account, struct path_set *out
 	}
 }
 
-/* Every member knows all sessions, so one answer is enough. Sets *ret_known to whether there was one. */
-static int ask_sessions(struct app *a, const char *account, bool *ret_known, struct path_list *ret)
+enum answer { LISTED, REFUSED_BY_ALL, NOT_NOW };
+
+/* Every member knows all sessions, so one answer is enough. */
+static int ask_sessions(
+	struct app *a, const char *account, enum answer *ret_answer, struct path_list *ret)
 {
 	struct path_set found;
 	struct four *servers;
 	rt_set_init(&found.set);
 	int count, r = four_ask(a, "oldp", NULL, &servers, &count);
-	*ret_known = false;
-	for (int i = 0; r == OK && !*ret_known && i < count; i++) {
+	*ret_answer = REFUSED_BY_ALL;
+	for (int i = 0; r == OK && *ret_answer != LISTED && i < count; i++) {
 		char *text = (char *)servers[i].answer.p;
-		*ret_known = servers[i].answer.len > 0 &&
-			     strncmp(text, HEADING, strlen(HEADING)) == 0;
-		if (*ret_known)
+		if (servers[i].answer.len > 0 && strncmp(text, HEADING, strlen(HEADING)) == 0) {
+			*ret_answer = LISTED;
 			take_sessions(text + strlen(HEADING), account, &found);
+		} else if (!servers[i].not_allowed && !servers[i].lacks_right) {
+			*ret_answer = NOT_NOW;
+		}
 	}
 	four_done(servers, count);
 	*ret = path_set_take(&found);
@@ -38,20 +43,30 @@ static int ask_sessions(struct app *a, const char *account, bool *ret_known, str
 int old_password_await(struct app *a, const char *account, int64_t wait_ms, struct path_list *ret)
 {
 	const int64_t end_ms = app_now() + wait_ms;
-	bool is_known;
+	enum answer answer;
 	int r;
-	while ((r = ask_sessions(a, account, &is_known, ret)) == OK && is_known && ret->count > 0 &&
-		app_now() < end_ms) {
+	/* An outage can also cut the login short, which then looks like a refusal. */
+	for (bool was_listed = false; (r = ask_sessions(a, account, &answer, ret)) == OK;) {
+		was_listed |= answer == LISTED;
+		answer = was_listed && answer != LISTED ? NOT_NOW : answer;
+		if ((answer != NOT_NOW && ret->count == 0) || app_now() >= end_ms)
+			break;
 		path_list_done(ret);
 		*ret = (struct path_list){ 0 };
-		if ((r = app_turn(a, PERIOD_MS, -1)) != OK)
+		bool was_idle = a->idle;
+		a->idle = true; /* --wait says how long an outage may last */
+		r = app_turn(a, PERIOD_MS, -1);
+		a->idle = was_idle;
+		if (r != OK)
 			return app_stopped(a, r);
 	}
-	if (r != OK || is_known)
+	if (r != OK || answer == LISTED)
 		return r;
 	const char *why =
-		"no server lists the sessions that use the old password; that needs 0.13.0, "
-		"and cons in 4lw.commands.whitelist if that is set";
+		answer == NOT_NOW
+			? "no server has said which sessions use the old password; see `pando status`"
+			: "no server lists the sessions that use the old password; that needs the monitor right, "
+			  "and cons in 4lw.commands.whitelist if that is set";
 	if (wait_ms > 0)
 		return app_fail(a, FAILED, "nothing was changed, because %s", why);
 	app_warn(a, "%s", why);
