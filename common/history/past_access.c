@@ -25,31 +25,39 @@ static int perms_by_name(const struct pando_acl *list, const struct pando_acl *w
 	return perms;
 }
 
-/* Somebody whom only the returning node names has not been removed, even if everybody has. */
+/* Somebody whom only the returning node names has not been removed, even if everybody has. Once the ancestor has been
+ * closed in any way, everybody keeps no more than it gives. */
 static int perms_left(const struct past_access *a, const struct pando_acl *entry)
 {
-	int lost = perms_by_name(a->then, entry) & ~perms_by_name(a->now, entry) &
-		   ~acl_perms_of(a->now, NULL);
-	return entry->perms & ~lost;
+	int world = acl_perms_of(a->now, NULL);
+	int lost = perms_by_name(a->then, entry) & ~perms_by_name(a->now, entry) & ~world;
+	return entry->perms & (is_world(entry) && lost != 0 ? world : ~lost);
 }
 
-/* Without an owner, the node takes its parent's ACL, unless it was more private than the ancestor. */
-static void narrow(const struct past_access *a, struct past_plan *plan, struct past_step *step)
+/* Without an owner, a node takes its parent's ACL if that shows no secret: everybody could read it, or it only had the
+ * ancestor's ACL. */
+static void narrow(struct past_access *a, struct past_plan *plan, struct past_step *step)
 {
 	const struct pando_acl *old = step->then->acl;
-	bool loses = false, world_loses = false, has_owner = false;
+	bool loses = false, world_loses = false, had_owner = false, has_owner = false;
+	int all_left = 0;
 	size_t count = 0;
 	for (; old[count].scheme != NULL; count++) {
 		int left = perms_left(a, &old[count]);
+		all_left |= left;
 		loses |= left != old[count].perms;
 		world_loses |= left != old[count].perms && is_world(&old[count]);
+		had_owner |= old[count].perms & PANDO_ADMIN && !is_world(&old[count]);
 		has_owner |= left & PANDO_ADMIN && !is_world(&old[count]);
 	}
 	if (!loses)
 		return;
-	step->inherits_acl = !has_owner && (world_loses || acl_readers_within(a->then, old));
+	step->inherits_acl = !has_owner && ((world_loses && acl_perms_of(old, NULL) & PANDO_READ) ||
+						   acl_equal(old, a->then, ACL_MASKED));
 	if (step->inherits_acl)
 		return;
+	if (((had_owner && !has_owner) || all_left == 0) && a->orphan.path == NULL)
+		a->orphan = (struct past_step){ PAST_SKIP_REOPEN, step->path, .then = step->then };
 	struct pando_acl *acl = past_step_new_acl(plan, step, count), *to = acl;
 	for (; old->scheme != NULL; old++)
 		if (perms_left(a, old) != 0)
@@ -85,7 +93,7 @@ bool past_access_next(struct past_access *a, struct past_plan *plan)
 		if (a->top == NULL || !path_is_below(step->path, a->top->path))
 			a->top = step;
 		struct rt_slice ancestor = path_parent(rt_slice_str(a->top->path));
-		if (has_lost_nothing(a, a->top->parent) ||
+		if (ancestor.len == 0 || has_lost_nothing(a, a->top->parent) ||
 			past_places_has(&a->given_acl, 0, ancestor))
 			continue;
 		if (a->asked == NULL || !rt_slice_is(ancestor, a->asked)) {
@@ -99,18 +107,24 @@ bool past_access_next(struct past_access *a, struct past_plan *plan)
 		if (a->then != NULL && a->now != NULL)
 			narrow(a, plan, step);
 	}
+	if (a->orphan.path != NULL) {
+		plan->steps = rt_realloc(plan->steps, (plan->step_count + 1) * sizeof *plan->steps);
+		plan->steps[plan->step_count++] = a->orphan;
+		plan->conflict_count++;
+	}
 	return false;
 }
 
 /* A node that has been created since counts from its first ACL. */
 void past_access_take(struct past_access *a, const struct pando_change *change)
 {
-	if (change->kind == PANDO_CHANGE_DATA)
+	const struct pando_past_node *earliest = change->before ?: change->after;
+	if (change->kind == PANDO_CHANGE_DATA || earliest == NULL)
 		return;
 	if (a->now == NULL && change->after != NULL)
 		a->now = past_copy_acl(change->after->acl);
 	rt_free(a->then);
-	a->then = past_copy_acl((change->before ?: change->after)->acl);
+	a->then = past_copy_acl(earliest->acl);
 }
 
 void past_access_assume(struct past_access *a, int world_perms)

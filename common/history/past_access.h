@@ -17,11 +17,13 @@ struct past_access {
 	char *asked;                  /* `path` as it was before the caller went up from it */
 	struct pando_acl *then, *now; /* NULL while it is not known to have lost anything */
 	size_t step;
+	struct past_step orphan;      /* a note on the first node that has lost all its owners */
 	const struct past_step *top;  /* the highest returning node of the current branch */
 	struct past_places given_acl; /* by the plan */
 };
 
-/* Narrows the ACLs of the plan's creates, as far as it can. True if it needs to know about `path` to go on. */
+/* Narrows the ACLs of the plan's creates, as far as it can. True if it needs to know about `path` to go on. At the end it
+ * adds a conflict if that leaves a node without an owner, which may move the steps. */
 bool past_access_next(struct past_access *a, struct past_plan *plan);
 /* Takes each change of that node after since_zxid, newest first and with ACLs. */
 void past_access_take(struct past_access *a, const struct pando_change *change);

@@ -431,7 +431,7 @@ static void on_ancestor(struct past_restore *x)
 		need(x, PAST_NEED_ACL, on_ancestor);
 	} else if (x->result == PANDO_OK && x->world_perms != PANDO_ALL) {
 		x->read = (struct past_read){ path, x->options.at, x->base, PAST_OF_NODE,
-			.with_values = true, .is_survey = true };
+			.with_acls = true, .is_survey = true };
 		x->take = take_ancestor_change;
 		need(x, PAST_NEED_CHANGES, on_ancestor_changes);
 	} else {

@@ -74,6 +74,7 @@ struct past_read {
 	enum past_scope { PAST_OF_SUBTREE, PAST_OF_NODE, PAST_OF_COMMAND, PAST_OF_WRITER } scope;
 	int64_t key;      /* the session_id of the last two scopes */
 	bool with_values; /* data and ACLs */
+	bool with_acls;   /* even without that */
 	/* A survey wants as many changes as are available, newest first, folds included. Any other read wants them
 	 * oldest first, and the caller gives up unless it can get them all. */
 	bool is_survey;

@@ -249,7 +249,7 @@ bool audit_entry_event(const struct feed_entry *entry, struct audit_event *ret)
 		.identities = entry->identities,
 		.http = entry->http,
 		.keys_api = entry->keys_api };
-	if (entry->err == ZK_NO_AUTH) {
+	if (entry->err == ZK_NO_AUTH || entry->err == ZK_IS_CONTAINER) {
 		ret->kind = AUDIT_DENIED;
 		bool needs_super = entry->op == WIRE_OP_PANDO_TERMINATE_SESSION ||
 				   entry->op == WIRE_OP_PANDO_HISTORY_PURGE;

@@ -267,7 +267,7 @@ def test_revoking_loses_no_id(t, server):
         client.must("set", nodes["/rewritten"], b"newer")
         running[-1].send_signal(signal.SIGTERM)
         with start(server, "elect", "-l", "/twice") as observer:
-            t.eq([outcome(process)[0] for process in running][:-1], [0, 0, 0], "the statuses")
+            t.eq([outcome(process)[0] for process in running][:-1], [1, 1, 1], "the statuses")
             if t.eq([client.must("get", node)[0] for node in nodes.values()], [b"writer", b"newer", b"writer"], "ids"):
                 t.ok(any("writer" in line for line in observer.stdout), "an observer that began meanwhile has the id")
             observer.terminate()

@@ -158,7 +158,7 @@ SERVER_DEFECTS = [
     ("a failed multi reports success behind the failure", "daemon/core/state/state_multi.c",
      ": ZK_RUNTIME_INCONSISTENCY);", ": ZK_OK);"),
     ("a transaction ignores the level of its entry", "daemon/core/state/state_multi.c",
-     "if (level < op_def(op.op)->level)", "if (false)"),
+     "if (level < (op.guard.is_set ? DISK_GUARD_LEVEL : op_def(op.op)->level))", "if (false)"),
     ("a recursive delete goes by the order of siblings", "daemon/core/state/state_txn.c",
      "qsort(all, count, sizeof *all, newest_first);",
      "for (uint32_t i = 0; i < count / 2; i++) { struct subtree_node x = all[i]; all[i] = all[count - 1 - i]; "

@@ -503,7 +503,7 @@ def remaining_proofs():
 
 def check_lists(planter):
     """Counts the page's bullets without a proof, the reverse, and what no longer fits the source."""
-    page = (planter.source / "docs/internals/invariants.md").read_text()
+    page = (planter.source / "docs/internals/invariants.md").read_text().partition("\n## Faults")[0]
     bullets = [" ".join(text.split()) for text in re.findall(r"^- (.*(?:\n  .*)*)", page, re.M)]
     faults = ["no proof for: " + text[:80] for text in bullets if not text.startswith(tuple(INVARIANTS))]
     faults += ["not in the manual: " + words for words in INVARIANTS if not any(b.startswith(words) for b in bullets)]

@@ -90,8 +90,8 @@ bool call_guard_set(struct call *call, struct api_set *set)
 {
 	const char *path = set->request.path;
 	if (!guard_needs_read(set->guard, &set->request)) {
-		set->verdict =
-			guard_set(set->guard, &set->request, &(struct set_target){ TARGET_UNREAD });
+		set->verdict = guard_set(
+			set->guard, &set->request, &(struct set_target){ .state = TARGET_UNREAD });
 		return true;
 	}
 	struct api_glance node = call->api->tree.glance(call->api->tree.arg, path);

@@ -215,6 +215,7 @@ static void ask_changes(struct call *call, const struct pando_position *next)
 			(struct wire_history_position){ next->zxid, next->index };
 	int flags = HISTORY_PLAN_FLAGS |
 		    (read->with_values ? WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL : 0) |
+		    (read->with_acls ? WIRE_HISTORY_FLAG_ACL : 0) |
 		    (read->is_survey ? WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL : 0);
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, history_changes_request, .scope = scope_of(read), .flags = (uint8_t)flags,

@@ -71,9 +71,8 @@ def test_delete(t, server, client):
     fill(client, "/big", 13000)
     done, total, _ = interrupted(t, server, "delete", 10, "delete", "-r", "/big")
     t.eq((total, size_of(client, "/big")), (13001, total - done), "what is left")
-    expect(t, beside(server, "delete", 10, lambda: client.must("create", "/big/new"), "delete", "-r", "/big"),
-           NOT_EMPTY, "stop its writers", "which leaves 1;")
-    expect(t, pando(server, "delete", "-r", "/big"), 0)
+    expect(t, beside(server, "delete", 10, lambda: client.must("create", "/big/new"), "delete", "-r", "/big"), 0)
+    t.eq(size_of(client, "/big"), 0, "a node that came meanwhile goes too")
 
 
 def test_copy_and_move(t, server, client):

@@ -76,25 +76,29 @@ def test_revoke_waits_for_the_release(t, server, client, tool):
     node = client.must("create", "/kept/" + 32 * "a" + "__lock__", b"me", OPEN_ACL, EPHEMERAL | SEQUENTIAL)
     tool.fails(FAILED, "has not been released", "--timeout", "2s", "revoke", "/kept")
     t.eq(client.must("get", node)[0], b"me", "the holder's id")
-    with start(server, "--timeout", "10m", "revoke", "/kept") as revoke:
+    with start(server, "--timeout", "10m", "revoke", "/kept", stdout=subprocess.PIPE) as revoke:
         pandotest.wait_until(lambda: client.must("get", node)[1].version == 4, "the request to end")
         client.must("delete", node)
-        t.eq(revoke.wait(), 0, "a late release")
+        t.eq((revoke.stdout.read(), revoke.wait()), (b"", 0), "a late release")
 
 
 def test_what_follow_has_copied_follows_the_source(t):
     with t.server() as old, t.server(command.AHEAD) as new, old.client() as source, new.client() as copy:
-        for path in "/app", "/barrier":
+        for path in "/app", "/barrier", "/reused":
             source.must("create", path)
         copy.must("create", "/other")
         with start(new, "import", "--follow", old.hosts, stdout=subprocess.DEVNULL) as follow:
-            t.eventually(lambda: copy.err("exists", "/barrier") == OK, "it is copied")
+            t.eventually(lambda: copy.err("exists", "/reused") == OK, "it is copied")
+            source.must("delete", "/reused")
+            t.eventually(lambda: len(copy.must("children", "/zookeeper/followed/" + copy.must(
+                "children", "/zookeeper/followed")[0])) == 2 and copy.err("exists", "/reused") == NONODE, "one goes")
             follow.send_signal(signal.SIGTERM)
         source.must("delete", "/barrier")
+        copy.must("create", "/reused")
         with t.server() as third:
             expect(t, pando(new, "import", "--final", third.hosts), 0, "/barrier is not in the source")
         expect(t, pando(new, "import", "--final", old.hosts), 0, "match the source")
-        t.eq(sorted(copy.must("children", "/")), ["app", "other", "zookeeper"], "the children of the root")
+        t.eq(sorted(copy.must("children", "/")), ["app", "other", "reused", "zookeeper"], "the children of the root")
         t.eq(copy.err("exists", "/zookeeper/followed"), NONODE, "the record")
 
 
@@ -146,6 +150,17 @@ def test_a_dump_brings_back_more_than_it_holds(t, server, client, tool):
     with Interloper(server, lambda: [client.must("delete", f"/gone/{i}") for i in range(1, 120)], op="get_acl") as link:
         t.ok(tool.must("-s", link.hosts, "dump", "/gone") == whole, "the same dump")
     t.eq(client.must("children", "/gone"), ["0"], "what is left")
+
+
+def test_a_dump_fetches_small_old_values_together(t, server, client, tool):
+    paths = [f"/drained/{i}" for i in range(2000)]
+    client.must("multi", [("create", path, b"v") for path in ("/drained", *paths)])
+    whole = tool.must("dump", "/drained")
+    with proxy.Counter(server.address) as counter, Interloper(
+            server, lambda: client.must("multi", [("delete", path) for path in paths]), op="sync", nth=2) as link:
+        link.address = counter.listener.getsockname()
+        t.ok(tool.must("-s", link.hosts, "dump", "/drained") == whole, "the same dump")
+    t.ok(counter.requests < 2 * len(paths) + 100, f"{counter.requests} requests, of which two read each node")
 
 
 def test_put_stores_no_dash_by_mistake(t, client, tool):

@@ -17,8 +17,21 @@ import pandotest
 import web
 from command import Tool
 from interloper import Interloper
-from zkwire import (ALL, CONTAINER, EPHEMERAL, IS_CONTAINER, IS_SECRET, NEW_OWNER, NONODE, OK, OPEN_ACL, READ,
-                    SEQUENTIAL, WRITE, acl_world)
+from zkwire import (
+    ALL,
+    CONTAINER,
+    EPHEMERAL,
+    IS_CONTAINER,
+    IS_SECRET,
+    NEW_OWNER,
+    NONODE,
+    OK,
+    OPEN_ACL,
+    READ,
+    SEQUENTIAL,
+    WRITE,
+    acl_world,
+)
 
 pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.needs("etcd")]
 

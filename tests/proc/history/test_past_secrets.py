@@ -74,7 +74,7 @@ def test_restore_between_two_owners(t, server):
     both.must("auth", "digest", BOB.encode())
     zxid = both.call("create", "/owners", b"FOR-ANN", only(ANN)).zxid
     set_acl_then_data(both, "/owners", only(BOB), b"FOR-BOB")
-    expect(t, run(server, ROOT, "restore", "--at", str(zxid), "/owners"), 0)
+    expect(t, run(server, ROOT, "restore", "--reopen", "--at", str(zxid), "/owners"), 0)
     lacks(t, run(server, ANN, "log", "-v", "/owners")[1], "FOR-BOB", "ann's log")
     both.must("set_acl", "/owners", OPEN_ACL)
     lacks(t, run(server, BOB, "log", "-v", "/owners")[1], "FOR-ANN", "bob's log")

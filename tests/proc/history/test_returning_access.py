@@ -6,12 +6,12 @@ import pytest
 
 import httpapi
 from command import Tool
-from zkwire import ALL, OPEN_ACL, READ
+from zkwire import ALL, CREATE, OPEN_ACL, READ, WRITE
 
 pytestmark = [pytest.mark.quick, pytest.mark.asan]
 
 US, ANN, BOB = [(ALL, "ip", "127.0.0.1")], [(ALL, "ip", "10.0.0.1")], [(READ, "ip", "10.0.0.2")]
-PUBLIC = [(READ, "world", "anyone")]
+PUBLIC, WIDER = [(READ, "world", "anyone")], [(ALL, "ip", "127.0.0.0/8")]
 CONFLICT = 5
 NUMBERS = itertools.count()
 
@@ -26,7 +26,8 @@ class Scene:
     """A parent with a child, and one way to take changes back."""
 
     def __init__(self, t, server, client, verb, interface):
-        self.tool, self.api, self.client, self.verb, self.interface = Tool(t, server), server.api, client, verb, interface
+        self.tool, self.api, self.client = Tool(t, server), server.api, client
+        self.verb, self.interface = verb, interface
         self.parent = f"/p{next(NUMBERS)}"
         self.child = self.parent + "/child"
 
@@ -65,6 +66,10 @@ def s(t, server, request):
     pytest.param(US + ANN, US + PUBLIC, US, US + PUBLIC, id="public, and somebody removed"),
     pytest.param(OPEN_ACL, US + ANN, US + BOB, US + ANN, id="private below what was open"),
     pytest.param(US, US, US + BOB, US, id="somebody added"),
+    pytest.param(OPEN_ACL, US + [(CREATE, "world", "anyone")], US + PUBLIC, US, id="a drop box"),
+    pytest.param(US + PUBLIC, US + [(READ | WRITE, "world", "anyone")], US, US, id="more open than what was closed"),
+    pytest.param(US + BOB, [(READ, "ip", "127.0.0.1"), *BOB], US + ANN, [(READ, "ip", "127.0.0.1")], id="no owner"),
+    pytest.param(US, US, WIDER, WIDER, id="its parent's, which is wider now"),
 ])
 def test_a_node_loses_what_its_parent_has_lost(t, s, then, old, now, returned):
     s.begin(then, old)
@@ -80,6 +85,14 @@ def test_reopen_brings_the_old_acl(t, s):
     s.client.must("set_acl", s.parent, US)
     t.ok(s.takes_back("reopen"), "it returns")
     t.eq(s.acl(), OPEN_ACL, "its ACL")
+
+
+def test_losing_every_owner_is_a_conflict(t, s):
+    s.begin(US + PUBLIC, US)
+    s.change("delete", s.child)
+    s.client.must("set_acl", s.parent, WIDER + PUBLIC)
+    t.eq([s.takes_back(), s.takes_back("reopen")], [False, True], "without and with --reopen")
+    t.eq(s.acl(), US, "its ACL")
 
 
 def test_a_whole_branch_loses_it(t, s):

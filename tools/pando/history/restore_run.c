@@ -48,6 +48,7 @@ static struct pando_history_query query_of(
 		.scope = scope_of(read->scope),
 		.session_id = read->key,
 		.flags = (read->with_values ? PANDO_WITH_DATA | PANDO_WITH_ACL : 0U) |
+			 (read->with_acls ? PANDO_WITH_ACL : 0U) |
 			 (read->is_survey ? PANDO_NEWEST_FIRST | PANDO_PARTIAL : 0U) };
 	if (read->state != NULL) {
 		query.zxid = read->zxid;

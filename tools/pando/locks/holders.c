@@ -14,7 +14,6 @@
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
-#include "tools/pando/lib/tree/watching.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/lock_metrics.h"
 #include "tools/pando/locks/lock_view.h"
@@ -162,21 +161,28 @@ static void on_revoked(struct pando *c, int result, void *arg)
 
 static bool is_revocable(const char *node) { return rc_place_of(node).mark != RC_OTHER; }
 
+static void on_change(struct pando *, const struct pando_event *, void *has_changed)
+{
+	*(bool *)has_changed = true;
+}
+
 /* OK once the node is gone, or a status after a message. */
 static int await_release(struct app *a, const char *node, int64_t deadline_ms)
 {
 	for (;;) {
-		struct waiter *w = waiter_new(a, node, true);
+		bool has_changed = false;
+		struct pando_watch *watch =
+			pando_watch_new(a->main.client, on_change, &has_changed);
+		if (watch == NULL)
+			return app_refused(a, PANDO_NO_MEMORY, NULL);
 		AUTO(ask_freep) struct ask *k = ask_new_quiet();
 		int r = ask_wait(a, k,
-			pando_exists_async(a->main.client, node, waiter_watch(w), 0, ask_done, k),
-			node);
+			pando_exists_async(a->main.client, node, watch, 0, ask_done, k), node);
 		int stop = OK;
-		for (int64_t left_ms; r == OK && stop == OK && !w->fired &&
+		for (int64_t left_ms; r == OK && stop == OK && !has_changed &&
 				      (left_ms = deadline_ms - app_now()) > 0;)
 			stop = app_turn(a, (int)left_ms, -1);
-		bool has_changed = w->fired;
-		waiter_free(w);
+		pando_watch_free(watch);
 		if (k->result == PANDO_NO_NODE)
 			return OK;
 		if (r != OK)

@@ -3,6 +3,7 @@
 #include "common/history/past_rule.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/tree/followed.h"
 
 void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool deletes_all)
@@ -48,6 +49,16 @@ void bystanders_see(struct bystanders *b, const char *path)
 		followed_add(b->app, top, !b->has_recorded);
 		b->has_recorded = true;
 	}
+}
+
+void bystanders_release(struct bystanders *b, const char *top)
+{
+	int result = PANDO_OK;
+	if (b->app == NULL || tree_stat(b->app, &b->app->main, top, &result, NULL) != OK ||
+		result != PANDO_NO_NODE)
+		return;
+	path_set_remove(&b->seen, top);
+	followed_remove(b->app, top);
 }
 
 bool bystanders_have(struct bystanders *b, const char *path)

@@ -21,6 +21,8 @@ void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool
 void bystanders_done(struct bystanders *b);
 /* Takes a path that the source has. */
 void bystanders_see(struct bystanders *b, const char *path);
+/* Takes a child of the root whose copy may have been deleted. If it has, another application may take its name. */
+void bystanders_release(struct bystanders *b, const char *top);
 /* Whether a path of the destination belongs to one. Reports each once. */
 bool bystanders_have(struct bystanders *b, const char *path);
 

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "common/policy/acl_list.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
@@ -26,9 +27,21 @@ static struct ask *list(struct app *a)
 	return k;
 }
 
+static bool is_as_closed_as_the_root(struct app *a)
+{
+	AUTO(rt_freep) char *directory = record_of(a, "");
+	AUTO(ask_freep) struct ask *root = ask_new_quiet();
+	AUTO(ask_freep) struct ask *own = ask_new_quiet();
+	return ask_acl(a, root, &a->main, "/") == OK &&
+	       ask_acl(a, own, &a->main, directory) == OK &&
+	       acl_within(own->reply->acl, root->reply->acl);
+}
+
 void followed_read(struct app *a, struct path_set *tops)
 {
 	AUTO(ask_freep) struct ask *k = list(a);
+	if (k->reply->names_count == 0 || !is_as_closed_as_the_root(a))
+		return;
 	for (size_t i = 0; i < k->reply->names_count; i++) {
 		AUTO(rt_freep) char *top = rt_format("/%s", k->reply->names[i]);
 		path_set_add(tops, top);
@@ -37,9 +50,10 @@ void followed_read(struct app *a, struct path_set *tops)
 
 static void ignore(struct pando *, const struct pando_reply *, void *) {}
 
-static void create(struct app *a, const char *path)
+static void create(struct app *a, const char *path, const struct pando_acl *acl)
 {
-	(void)pando_create_async(a->main.client, path, &(struct pando_node){ 0 }, 0, ignore, NULL);
+	(void)pando_create_async(
+		a->main.client, path, &(struct pando_node){ .acl = acl }, 0, ignore, NULL);
 }
 
 void followed_add(struct app *a, const char *top, bool is_first)
@@ -47,10 +61,13 @@ void followed_add(struct app *a, const char *top, bool is_first)
 	AUTO(rt_freep) char *directory = record_of(a, "");
 	AUTO(rt_freep) char *path = record_of(a, top);
 	if (is_first) {
-		create(a, TREE_FOLLOWED);
-		create(a, directory);
+		AUTO(ask_freep) struct ask *root = ask_new_quiet();
+		if (ask_acl(a, root, &a->main, "/") != OK)
+			return;
+		create(a, TREE_FOLLOWED, root->reply->acl);
+		create(a, directory, root->reply->acl);
 	}
-	create(a, path);
+	create(a, path, NULL);
 }
 
 static void remove_node(struct app *a, const char *path)
@@ -58,6 +75,12 @@ static void remove_node(struct app *a, const char *path)
 	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	(void)ask_wait(a, k,
 		pando_delete_async(a->main.client, path, PANDO_ANY_VERSION, 0, ask_done, k), path);
+}
+
+void followed_remove(struct app *a, const char *top)
+{
+	AUTO(rt_freep) char *path = record_of(a, top);
+	remove_node(a, path);
 }
 
 void followed_forget(struct app *a)

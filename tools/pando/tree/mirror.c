@@ -180,6 +180,7 @@ struct applying {
 	struct builtins builtins;
 	struct new_parents parents;
 	struct surplus to_delete;
+	struct path_set tops;       /* the children of the root among them */
 	const char *last_to_delete; /* the root of the last subtree in it, or NULL */
 	bool replaces;              /* a deleted node is to come back as another kind of node */
 };
@@ -232,6 +233,8 @@ static int mark_for_deletion(struct applying *x, const struct probe *p)
 	if (is_spared(x->mirror, p->path))
 		return OK;
 	x->last_to_delete = p->path;
+	if (strrchr(p->path, '/') == p->path)
+		path_set_add(&x->tops, p->path);
 	if (stat->num_children == 0) {
 		mark_one_for_deletion(x, &(struct walk_node){ .path = p->path,
 						 .class = tree_class(&a->main, p->path, stat) });
@@ -316,6 +319,7 @@ int mirror_apply(struct mirror *m)
 	bool differ;
 	int r = surplus_load_keyspaces(a);
 	surplus_init(&x.to_delete, a);
+	rt_set_init(&x.tops.set);
 	transfer_init(&x.transfer, a, &a->main, REPLACE, 0, &m->losses);
 	x.transfer.keeps_paths = strcmp(link_chroot(&a->main), link_chroot(&a->other)) == 0;
 	x.transfer.replaces_source = x.transfer.is_plaintext = true;
@@ -338,6 +342,9 @@ int mirror_apply(struct mirror *m)
 	builtins_done(&x.builtins);
 	m->has_applied |= r == OK;
 	surplus_done(&x.to_delete);
+	AUTO(path_list_done) struct path_list tops = path_set_take(&x.tops);
+	for (size_t i = 0; i < tops.count; i++)
+		bystanders_release(&m->bystanders, tops.paths[i]);
 	m->needs_scan = m->needs_scan || r != OK;
 	return r;
 }

@@ -17,6 +17,8 @@
 
 /* Old values that are given out at a time, and that are fetched before their turn, while the history still has them. */
 enum { PART_BYTES = 8 << 20, AHEAD_BYTES = 32 << 20 };
+/* What a request for one node costs, as bytes of a scan. */
+enum { FETCH_BYTES = 8 << 10 };
 
 struct rewind {
 	struct app *app;
@@ -167,7 +169,7 @@ static void lack(struct rewind *r, const char *path, const struct pando_stat *st
 
 /* A child that comes or goes changes its parent's Stat, and the change does not have the old one. Without that, the
  * parent's pzxid shows the change. */
-static void take_change(struct rewind *r, const struct pando_change *change)
+static void take_change(struct rewind *r, const struct pando_change *change, struct path_set *olds)
 {
 	if (change->path == NULL)
 		return;
@@ -177,6 +179,7 @@ static void take_change(struct rewind *r, const struct pando_change *change)
 	} else if (is_first) {
 		const struct pando_stat *stat = change->before->stat;
 		lack(r, change->path, stat);
+		path_set_add(olds, change->path);
 		r->lacking.all[r->lacking.count - 1]->is_needed = stat == NULL ||
 								  stat->ephemeral_owner == 0;
 	}
@@ -223,20 +226,72 @@ static void fetch(struct rewind *r, size_t count)
 	memmove(all, all + count, r->lacking.count * sizeof(struct held_node *));
 }
 
+static struct history_scan scan_until(const struct rewind *r, int64_t to_zxid, unsigned flags)
+{
+	return (struct history_scan){ .query = { .path = r->root,
+					      .scope = PANDO_SCOPE_SUBTREE,
+					      .flags = flags,
+					      .from = position_after(r->seen_zxid),
+					      .to = position_after(to_zxid) },
+		.strict = true };
+}
+
+/* Reads the same changes with their values, and takes those nodes from their first. */
+static void fetch_by_scan(struct rewind *r, int64_t to_zxid, struct path_set *olds)
+{
+	struct history_scan scan = scan_until(r, to_zxid, PANDO_WITH_DATA | PANDO_WITH_ACL);
+	struct path_set held;
+	rt_set_init(&held.set);
+	const struct pando_change *change;
+	while (history_next(r->app, &scan, &change) == OK && change != NULL) {
+		if (change->path == NULL || !path_set_has(olds, change->path))
+			continue;
+		path_set_remove(olds, change->path);
+		if (hold(r, change->before))
+			path_set_add(&held, change->path);
+	}
+	history_scan_done(&scan);
+	size_t kept = 0;
+	for (size_t i = 0; i < r->lacking.count; i++)
+		if (path_set_has(&held, r->lacking.all[i]->node.path))
+			held_node_free(r->lacking.all[i]);
+		else
+			r->lacking.all[kept++] = r->lacking.all[i];
+	r->lacking.count = kept;
+	path_set_clear(&held);
+}
+
+static size_t bytes_ahead(const struct rewind *r)
+{
+	size_t bytes = 0;
+	for (size_t i = 0; i < r->ahead.count; i++)
+		bytes += r->ahead.all[i]->node.data_len;
+	return bytes;
+}
+
+static size_t length_of(const struct pando_past_node *n)
+{
+	return n != NULL && n->stat != NULL ? (size_t)n->stat->data_length : 0;
+}
+
 /* A failure is not reported. It leaves live nodes in the result, whose Stats show that they are too new. */
 static void follow_history(struct rewind *r, int64_t to_zxid)
 {
-	struct history_scan scan = { .query = { .path = r->root,
-					     .scope = PANDO_SCOPE_SUBTREE,
-					     .from = position_after(r->seen_zxid),
-					     .to = position_after(to_zxid) },
-		.strict = true };
+	struct history_scan scan = scan_until(r, to_zxid, 0);
+	struct path_set olds;
+	rt_set_init(&olds.set);
 	out_flush(&r->app->err);
 	int status, fd = app_mute(r->app);
+	size_t bytes = 0;
 	const struct pando_change *change;
-	while ((status = history_next(r->app, &scan, &change)) == OK && change != NULL)
-		take_change(r, change);
+	while ((status = history_next(r->app, &scan, &change)) == OK && change != NULL) {
+		take_change(r, change, &olds);
+		bytes += length_of(change->before) + length_of(change->after);
+	}
 	history_scan_done(&scan);
+	if (bytes < (size_t)olds.set.count * FETCH_BYTES && bytes + bytes_ahead(r) < AHEAD_BYTES)
+		fetch_by_scan(r, to_zxid, &olds);
+	path_set_clear(&olds);
 	app_unmute(r->app, fd);
 	r->is_lost = status != OK;
 	r->seen_zxid = to_zxid;
@@ -347,9 +402,7 @@ static size_t count_lacking(const struct rewind *r, const char *last, size_t byt
 
 static void fetch_ahead(struct rewind *r)
 {
-	size_t bytes = 0;
-	for (size_t i = 0; i < r->ahead.count; i++)
-		bytes += r->ahead.all[i]->node.data_len;
+	size_t bytes = bytes_ahead(r);
 	size_t count = bytes < AHEAD_BYTES ? count_lacking(r, NULL, AHEAD_BYTES - bytes) : 0;
 	if (count > 0)
 		fetch(r, count);

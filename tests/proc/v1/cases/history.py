@@ -147,6 +147,11 @@ def test_a_restore_reopens_only_if_told_to(t, server):
     t.eq([step["action"] for step in api.post(target + "&dry-run")["steps"]], ["skip-reopen"], "the plan")
     t.eq([api.post(target + option).status for option in ("", "&reopen")], [412, 200], "a conflict")
     t.eq(api.get("/nodes/reopened?acl")["acl"], ["world:anyone:cdrwa"], "the old ACL")
+    api.put("/nodes/reopened/child", b"v")
+    zxid = api.delete("/nodes/reopened/child").index
+    api.put("/nodes/reopened?acl", {"acl": ["ip:127.0.0.1:cdrwa"]})
+    api.post("/history/undo/reopened?reopen&id=0x%x" % zxid)
+    t.eq(api.get("/nodes/reopened/child?acl")["acl"], ["world:anyone:cdrwa"], "the same for an undo")
 
 
 def test_a_restore_leaves_a_locked_key(t, _):

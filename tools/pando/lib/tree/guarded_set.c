@@ -52,7 +52,7 @@ int set_decide(struct app *a, struct ask *target, struct write_guard *guard,
 	const struct guarded_set *set, struct set_verdict *ret)
 {
 	if (target == NULL) {
-		*ret = guard_set(guard, set, &(struct set_target){ TARGET_UNREAD });
+		*ret = guard_set(guard, set, &(struct set_target){ .state = TARGET_UNREAD });
 		return OK;
 	}
 	int r = ask_wait(a, target, PANDO_OK, set->path), result = target->result;

@@ -26,6 +26,17 @@ void path_set_add(struct path_set *s, const char *path)
 		rt_set_add(&s->set, hash_of(path), rt_strdup(path));
 }
 
+void path_set_remove(struct path_set *s, const char *path)
+{
+	uint32_t hash = hash_of(path), at;
+	char *known = rt_set_first(&s->set, hash, &at);
+	while (known != NULL && strcmp(known, path) != 0)
+		known = rt_set_next(&s->set, hash, &at);
+	if (known != NULL)
+		rt_set_remove(&s->set, hash, known);
+	rt_free(known);
+}
+
 struct path_list path_set_take(struct path_set *s)
 {
 	struct path_list l = { .paths = rt_calloc((size_t)s->set.count + 1, sizeof(char *)) };

@@ -21,6 +21,8 @@ struct path_list {
 bool path_set_has(const struct path_set *s, const char *path);
 /* Adds a copy of the path, unless it is there. */
 void path_set_add(struct path_set *s, const char *path);
+/* The path need not be in it. */
+void path_set_remove(struct path_set *s, const char *path);
 /* Moves all paths into a list, and leaves the set empty and without memory. */
 struct path_list path_set_take(struct path_set *s);
 /* Empties the set, and frees its memory. */
