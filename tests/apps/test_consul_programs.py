@@ -22,13 +22,11 @@ from programs import Service
 OPTIONS = {"outage": 20}  # without a quorum
 pytestmark = [pytest.mark.apps, pytest.mark.gate(stage="apps")]
 
-CONSUL = consul_cluster.program()
-TRAEFIK = apps.directory("traefik") / "bin" / "traefik"
 
 
 def consul(member, *words):
     """(exit status, standard output)"""
-    done = subprocess.run([CONSUL, *words], env=environment(member), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+    done = subprocess.run([consul_cluster.program(), *words], env=environment(member), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                           text=True, timeout=PATIENCE, check=False)
     return done.returncode, done.stdout
 
@@ -37,7 +35,7 @@ class Running(Service):
     """A command of Consul's that keeps running."""
 
     def __init__(self, member, *words, **options):
-        super().__init__([CONSUL, *words], env=environment(member), **options)
+        super().__init__([consul_cluster.program(), *words], env=environment(member), **options)
 
     def has_said(self, text):
         return any(text in line for line in self.output.lines)
@@ -85,7 +83,7 @@ def route(member, name):
 
 def start_traefik(member, proxy, folder):
     return Service(
-        [TRAEFIK, "--global.checknewversion=false", "--global.sendanonymoususage=false",
+        [apps.program("traefik"), "--global.checknewversion=false", "--global.sendanonymoususage=false",
          "--entrypoints.web.address=" + proxy.address, "--providers.consul.endpoints=" + member.consul.address],
         cwd=folder, env={"HOME": folder})
 
@@ -135,7 +133,7 @@ def test_moving_in(t):
         steps = steps.replace("consul1:8500", old.consul.address).replace("zk1:8500", server.consul.address)
         t.eq(re.findall(r"\w+:8500", steps), [], "other addresses in the guide")
         subprocess.run(["bash", "-ec", steps], cwd=server.folder, check=True, stdout=subprocess.DEVNULL,
-                       env={**environment(server), "PATH": "%s:%s" % (CONSUL.parent, os.environ["PATH"])})
+                       env={**environment(server), "PATH": "%s:%s" % (consul_cluster.program().parent, os.environ["PATH"])})
         exports = [json.loads(consul(one, "kv", "export")[1]) for one in (server, old)]
         t.eq((exports[0], len(exports[0])), (exports[1], 3), "the keys")
 

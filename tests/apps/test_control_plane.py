@@ -125,7 +125,7 @@ class ControlPlane:
     def start_controllers(self):
         """Without leader election, since nothing here would restart one that lost its API server for a while."""
         def start(api, name, *options):
-            return api.run(kube.PROGRAMS / name, "--kubeconfig", api.env["KUBECONFIG"], "--secure-port", "0",
+            return api.run(kube.program(name), "--kubeconfig", api.env["KUBECONFIG"], "--secure-port", "0",
                            "--leader-elect=false", *options)
         first, second = self.apis
         self.controllers = [start(first, "kube-controller-manager", "--flex-volume-plugin-dir", first.folder / "flex",

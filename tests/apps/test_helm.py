@@ -122,7 +122,7 @@ def test_plain_manifests(t, k):
     t.eq(k.must("tools/deploy/container/render"), (image.FOLDER / "kubernetes.yaml").read_text(), "the manifests")
     t.eq(k.must(f"helm show chart {CHART}").split()[-1], re.search(r"\d\S+", k.must("pando version"))[0], "the version")
     k.must("kubectl -n plain apply --validate=strict --warnings-as-errors -f tools/deploy/container/")
-    controllers = k.run(kube.PROGRAMS / "kube-controller-manager", "--kubeconfig", k.env["KUBECONFIG"], "--secure-port",
+    controllers = k.run(kube.program("kube-controller-manager"), "--kubeconfig", k.env["KUBECONFIG"], "--secure-port",
                         "0", "--leader-elect=false", "--controllers", "statefulset,job,serviceaccount")
     controllers.wait_until(lambda: len(k.get("-n", "plain", "pods")["items"]) == 4, "three members and the import")
 

@@ -17,9 +17,12 @@ from programs import Service
 OPTIONS = {"outage": 20}  # without a quorum
 pytestmark = pytest.mark.apps
 
-SPARK = apps.directory("pyspark") / "pyspark"
 # Spark asks for a minute, which a failover would have to wait for.
 SETTINGS = {"minSessionTimeout": 15000, "maxSessionTimeout": 15000}
+
+
+def spark_home():
+    return apps.directory("pyspark") / "pyspark"
 
 
 class Daemon(Service):
@@ -31,8 +34,8 @@ class Daemon(Service):
         super().__init__(
             jvm.command("org.apache.spark.deploy." + main_class, "--host", web.HOST, "--port", port,
                         "--webui-port", self.ui.number, *arguments, properties=properties, memory="512m",
-                        class_path=[str(SPARK / "jars" / "*")]),
-            cwd=folder, env=dict(os.environ, SPARK_HOME=str(SPARK), SPARK_LOCAL_IP=web.HOST))
+                        class_path=[str(spark_home() / "jars" / "*")]),
+            cwd=folder, env=dict(os.environ, SPARK_HOME=str(spark_home()), SPARK_LOCAL_IP=web.HOST))
 
     def state(self):
         """What its web page shows; empty while that is not up."""

@@ -13,6 +13,7 @@ import tempfile
 
 import compare_report
 import etcd_cluster
+import apps
 import figures
 import golang
 import jvm
@@ -118,7 +119,7 @@ class Bench:
 def versions():
     return (f"The programs are {compare_report.zookeeper()}, "
             f"Curator {compare_report.java_version('curator', 'libcurator-recipes-java')}, "
-            f"etcd {figures.version('etcd', '--version')}, Vault {figures.version(vault_server.VAULT, 'version')} and "
+            f"etcd {figures.version('etcd', '--version')}, Vault {figures.version(apps.program('vault'), 'version')} and "
             f"ClickHouse {figures.version('dpkg-query', '-W', 'clickhouse-server')}.")
 
 

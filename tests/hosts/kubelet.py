@@ -184,10 +184,10 @@ class Node(kube.ApiServer):
         login = "--kubeconfig", self.env["KUBECONFIG"]
         alone = *login, "--secure-port", "0", "--leader-elect=false"
         # A busy scheduler can miss that a pod's claim was bound, and by default tries again only after five minutes.
-        self.run(kube.PROGRAMS / "kube-scheduler", *alone, "--pod-max-in-unschedulable-pods-duration", "10s")
-        self.run(kube.PROGRAMS / "kube-controller-manager", *alone, "--flex-volume-plugin-dir", "/run/plugins",
+        self.run(kube.program("kube-scheduler"), *alone, "--pod-max-in-unschedulable-pods-duration", "10s")
+        self.run(kube.program("kube-controller-manager"), *alone, "--flex-volume-plugin-dir", "/run/plugins",
                  "--node-monitor-grace-period", "1h", "--pvclaimbinder-sync-period", "3s")
-        self.kubelet = self.run(kube.PROGRAMS / "kubelet", *login, "--node-ip", ADDRESS, "--config", write(
+        self.kubelet = self.run(kube.program("kubelet"), *login, "--node-ip", ADDRESS, "--config", write(
             "/run/kubelet.json", {
                 "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
                 "protectKernelDefaults": True, "failCgroupV1": False, "failSwapOn": False, "oomScoreAdj": 0,
@@ -196,7 +196,7 @@ class Node(kube.ApiServer):
                 "imageGCHighThresholdPercent": 100, "authorization": {"mode": "AlwaysAllow"},
                 "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}}}))
         self.kubelet.wait_until(lambda: " Ready" in self.kubectl("get", "nodes"), "the node")
-        self.run(kube.PROGRAMS / "kube-proxy", *login, "--cluster-cidr", PODS, "--conntrack-max-per-core", "0",
+        self.run(kube.program("kube-proxy"), *login, "--cluster-cidr", PODS, "--conntrack-max-per-core", "0",
                  "--oom-score-adj", "0")
         self.run(apps.directory("coredns") / "bin/coredns", "-conf",
                  write("/run/Corefile", COREFILE % (DNS, self.env["KUBECONFIG"])))

@@ -38,10 +38,15 @@ def _installed(package):
 
 
 def directory(package):
-    """Where a package is installed. Skips the test if it is not."""
+    """Where a package is installed. Skips the test if it is not, so call it in a test, and not on import."""
     if not _installed(package):
         pandotest.skip("%s is not installed; tools/test --apps installs it" % package)
     return _prefix(package)
+
+
+def program(package, name=None):
+    """Likewise, one of its programs."""
+    return directory(package) / "bin" / (name or package)
 
 
 def prefer(package):

@@ -1,5 +1,6 @@
 """Kubernetes' control plane for tests, without kubelets. Call ensemble.must_enter() first."""
 
+import functools
 import json
 import pathlib
 import subprocess
@@ -10,8 +11,8 @@ import pki
 import web
 from programs import PATIENCE, Service
 
-PROGRAMS = apps.directory("kubernetes-server") / "bin"
-KUBECTL = apps.directory("kubernetes-client") / "bin" / "kubectl"
+program = functools.partial(apps.program, "kubernetes-server")
+kubectl = functools.partial(apps.program, "kubernetes-client", "kubectl")
 SERVICES = "10.96.0.0/16"
 
 
@@ -52,7 +53,7 @@ class ApiServer:
 
     def start(self):
         self.server = self.run(
-            PROGRAMS / "kube-apiserver", *self.store_options,
+            program("kube-apiserver"), *self.store_options,
             "--bind-address", web.HOST, "--advertise-address", web.HOST, "--secure-port", str(self.port.number),
             "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", SERVICES,
             "--tls-cert-file", self.serving.cert, "--tls-private-key-file", self.serving.key,
@@ -65,7 +66,7 @@ class ApiServer:
         self.server.wait_until(lambda: self.port.status("/readyz") == 200, "the API server")
 
     def try_kubectl(self, *words, data=None):
-        return subprocess.run([KUBECTL, *words], input=json.dumps(data), capture_output=True, text=True, env=self.env,
+        return subprocess.run([kubectl(), *words], input=json.dumps(data), capture_output=True, text=True, env=self.env,
                               timeout=PATIENCE, check=False)
 
     def kubectl(self, *words, data=None):
@@ -80,4 +81,4 @@ class ApiServer:
         self.kubectl("create", "--validate=false", "-f", "-", data={"apiVersion": "v1", "kind": "List", "items": items})
 
     def watch(self, path):
-        return self.run(KUBECTL, "get", "--raw", path)
+        return self.run(kubectl(), "get", "--raw", path)

@@ -59,7 +59,7 @@ class Member(pandotest.Server):
             "%skind: InitConfiguration\nlocalAPIEndpoint: {advertiseAddress: %s}\nnodeRegistration: %s\n---\n"
             "%skind: ClusterConfiguration\nkubernetesVersion: v1.34.3\ncertificatesDir: %s\n%s\n"
             % (version, self.host, json.dumps(node), version, self.pki, self.localise(cluster_settings)))
-        done = subprocess.run([kube.PROGRAMS / "kubeadm", "init", "phase", *phase, "--config", config], text=True,
+        done = subprocess.run([kube.program("kubeadm"), "init", "phase", *phase, "--config", config], text=True,
                               env={"PATH": self.folder, "HOME": self.folder, "KUBEADM_INIT_DRYRUN_DIR": self.folder},
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
         assert done.returncode == 0, done.stdout
@@ -134,7 +134,7 @@ class Store(etcd_cluster.Cluster):
     def shell(self, *scripts, **variables):
         """Runs them in the guide's shell of the administrator, in the first member's directory; their output."""
         script = self.first.localise("\n".join([guide_block("export PANDO_SERVERS"), *scripts]))
-        path = ":".join(map(str, (kube.KUBECTL.parent, pathlib.Path(command.TOOL).parent,
+        path = ":".join(map(str, (kube.kubectl().parent, pathlib.Path(command.TOOL).parent,
                                   pages.ROOT / "tools/deploy/etcd", os.environ["PATH"])))
         out, err = (pathlib.Path(self.first.folder, name) for name in ("shell.out", "shell.err"))
         with out.open("w") as stdout, err.open("w") as stderr:

@@ -7,7 +7,6 @@ import apps
 import web
 from programs import Service
 
-VAULT = apps.directory("vault") / "bin" / "vault"
 # What /v1/sys/health answers.
 ACTIVE, STANDBY = 200, 429
 
@@ -22,7 +21,7 @@ class Vault(Service):
             "storage": storage, "disable_mlock": True,
             "listener": {"tcp": {"address": self.api.address, "cluster_address": cluster.address, "tls_disable": True}},
             "api_addr": "http://" + self.api.address, "cluster_addr": "https://" + cluster.address}))
-        super().__init__([VAULT, "server", "-config", config], cwd=folder, env={"HOME": folder})
+        super().__init__([apps.program("vault"), "server", "-config", config], cwd=folder, env={"HOME": folder})
 
     def health(self):
         return self.api.status("/v1/sys/health")
