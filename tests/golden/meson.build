@@ -38,3 +38,10 @@ golden_admin_exe = executable('golden_admin', 'golden_admin.c', 'golden.c',
 foreach name : ['commands', 'metrics', 'unavailable']
   test('golden admin ' + name, golden_admin_exe, args: files('admin' / name + '.txt'), suite: 'quick', timeout: 60)
 endforeach
+
+# The supervisors of a job, likewise.
+golden_job_exe = executable('golden_job', 'golden_job.c', 'golden.c',
+  dependencies: job_world_dep, include_directories: root_inc, build_by_default: false)
+foreach name : ['daemons', 'items', 'orphans', 'signals', 'stopping', 'suspension']
+  test('golden job ' + name, golden_job_exe, args: files('job' / name + '.txt'), suite: 'quick', timeout: 60)
+endforeach

@@ -17,6 +17,9 @@ test_lib_dep = declare_dependency(link_with: [test_lib, replica_lib])
 unit_dep = declare_dependency(dependencies: check_dep, link_with: static_library('unit', '../unit/unit_main.c',
   dependencies: check_dep, include_directories: root_inc, build_by_default: false))
 
+job_world_dep = declare_dependency(dependencies: job_core_dep, link_with: static_library('job_world', 'c/job_world.c',
+  dependencies: job_core_dep, include_directories: root_inc, build_by_default: false))
+
 # Apart from test_lib, where keyspace_rig.c has the same names.
 history_rig_dep = declare_dependency(link_whole: static_library('history_rig', 'c/history_rig.c',
   dependencies: [test_lib_headers, history_dep], include_directories: root_inc, build_by_default: false))

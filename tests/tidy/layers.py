@@ -136,6 +136,8 @@ LAYERS = {
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),
     "tools/pando/cli/": (FRAME, ANY_SYSTEM),
     "tools/pando/lib/plan/": (RUNTIME, PURE_HEADERS),
+    # The system's headers give only pid_t and the signals' numbers.
+    "tools/pando/lib/job/core/": (RUNTIME, PURE_HEADERS | {"signal.h", "stdatomic.h", "sys/types.h"}),
     "tools/pando/lib/wire/": (FRAME + [WIRE, "libclient/loop/lp_sasl.h"], ANY_SYSTEM),
     "tools/": (LIBRARY, ANY_SYSTEM),
 }
@@ -193,6 +195,7 @@ PURE_ARCHIVES = {
     "keys": ["rt", "errors"],
     "text": ["rt"],
     "plan": ["rt"],
+    "job_core": ["rt"],
     "policy": ["rt", "text", "disk"],
     "past_decode": ["rt", "text", "wire"],
     "base": ["rt", "text"],

@@ -73,9 +73,10 @@ FAULTY_DISK = target("tests/proc/faulty_disk.so")
 FULL_SOCKET = target("tests/proc/full_socket.so")
 HEAP_COUNTER = target("tests/proc/heap_counter.so")
 NO_RANDOM = target("tests/proc/no_random")
+OLD_KERNEL = target("tests/proc/old_kernel.so")
 POWER_CUT = target("tests/proc/power_cut.so")
 SHIFTED_CLOCK = target("tests/proc/shifted_clock.so")
 SLOW_EXIT = target("tests/interop/slow_exit.so")
 
-COMMON = [PANDOD, TOOL, SCHEDULER, DELAY_LINE, DETOUR, FAULTY_DISK, FULL_SOCKET, HEAP_COUNTER, NO_RANDOM, POWER_CUT,
-          SHIFTED_CLOCK, SLOW_EXIT]
+COMMON = [PANDOD, TOOL, SCHEDULER, DELAY_LINE, DETOUR, FAULTY_DISK, FULL_SOCKET, HEAP_COUNTER, NO_RANDOM, OLD_KERNEL,
+          POWER_CUT, SHIFTED_CLOCK, SLOW_EXIT]

@@ -4,6 +4,7 @@ options for long-running jobs."""
 import contextlib
 import itertools
 import os
+import re
 import shutil
 import signal
 import socket
@@ -13,6 +14,7 @@ import time
 
 import pytest
 
+import built
 import pandotest
 import pidfds
 from command import NO_SERVER, PATIENCE, TOOL, Tool, environment
@@ -32,6 +34,7 @@ from jobs import (
     until,
 )
 from proxy import Proxy
+from slow_links import preloaded
 
 SHORT = ["--session", "4s"]
 TERMINATED, KILLED = 128 + signal.SIGTERM, 128 + signal.SIGKILL
@@ -44,6 +47,7 @@ WITH_WORKER = ["--", "bash", "-c",
 # Prints the pid of a child that has a session of its own, as sudo's does, and that ignores SIGTERM.
 WITH_SESSION = ["--", "sh", "-c", """setsid sh -c "trap '' TERM; echo $$ \\$\\$; exec sleep 10000" & wait"""]
 WITH_DAEMON = ["--", "sh", "-c", "setsid -f sh -c 'echo $$; exec sleep 10000'; read x; exit 0"]
+SU = "su -s /bin/sh nobody -c"  # which starts a session, unless the user is root
 # Prints every signal that it gets, until SIGUSR2 or the end of a child that is outside its process group.
 LISTENER = ["--", sys.executable, "-uc", """
 import os, subprocess
@@ -110,6 +114,11 @@ def successor(server, path, pids):
                   *map(str, pids))
 
 
+def lacking(feature):
+    """The prefix for a kernel without it; see old_kernel.c."""
+    return preloaded(built.OLD_KERNEL, KERNEL_LACKS=feature) if feature else ()
+
+
 def supervisors(holder, command):
     watchdog = parent(command)
     assert parent(parent(watchdog)) == holder.pid
@@ -126,6 +135,12 @@ def server(t):
 def as_root():
     if os.geteuid() != 0:
         pandotest.lacks_privilege("a job that changes its user needs root")
+
+
+@pytest.fixture
+def exit_info():
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 15):
+        pandotest.skip("only Linux 6.15 and later tell how a process has ended")
 
 
 @pytest.fixture
@@ -407,12 +422,14 @@ def test_a_worker_leaves_no_step_behind(t, server):
         t.ok(not alive(step), "the item is back, so nobody may work on it")
 
 
-def test_a_step_that_is_cut_short_does_not_escape(t, server):
+@pytest.mark.parametrize("lacks", ["", "pidfd-info"])
+def test_a_step_that_is_cut_short_does_not_escape(t, server, lacks):
     """The command ends the step's shell, as su does, or only the process that waits for it."""
     step = "sh -c 'echo $PPID $$; exec sleep 10000'; true"
     for start, status in ("setsid", 3), ("setsid -fw", 124), ("setsid -fw", KILLED):
         job = f'echo $$; {start} sh -c "$0" & read x; kill $!; wait; exit {status}'
-        with Holder(server, "lock", "--grace", "100ms", "/cut", "--", "sh", "-c", job, step) as holder:
+        with Holder(server, "lock", "--grace", "100ms", "/cut", "--", "sh", "-c", job, step,
+                    prefix=lacking(lacks)) as holder:
             (command,), pids = holder.pids(), holder.pids()
             await_surveys(command)
             with successor(server, "/cut", pids) as next_holder:
@@ -420,12 +437,57 @@ def test_a_step_that_is_cut_short_does_not_escape(t, server):
                 t.eq((holder.wait(), next_holder.rest()), (status, ["held"]), f"{start}, status {status}")
 
 
-def test_a_failure_spares_daemons_that_were_seen(t, server):
+@pytest.mark.usefixtures("as_root", "exit_info")
+@pytest.mark.parametrize("sig", ["TERM", "KILL"])
+def test_work_that_a_timeout_has_orphaned_keeps_the_lock(t, server, sig):
+    work = "sh -c 'echo $$; exec sleep 10000'; true"
+    job = f'echo $$; timeout -s {sig} 1h {SU} "$0" || echo late'
+    for lacks in "", "pidfd-info":
+        with Holder(server, "lock", "/timed", "--", "sh", "-c", job, work, prefix=lacking(lacks)) as holder:
+            (command,), (pid,) = holder.pids(), holder.pids()
+            await_surveys(command)
+            os.kill(descendants(command)[0], signal.SIGALRM)  # the hour is over
+            t.eq(holder.line(), "late", "the script goes on")
+            if lacks:
+                t.eq((holder.wait(), alive(pid)), (0, True), "an older kernel lets it pass for a daemon")
+                continue
+            until("the command's end", lambda: state(command) is None)
+            Tool(t, server).fails(10, "held by another", "lock", "-w", "1s", "/timed", "--", "true")
+            with successor(server, "/timed", [pid]) as next_holder:
+                holder.process.terminate()
+                t.eq((holder.wait(), next_holder.rest()), (0, ["held"]), "it is stopped with the job")
+
+
+@pytest.mark.usefixtures("as_root", "exit_info")
+def test_a_server_that_su_has_left_is_a_daemon(t, server):
+    start = "nohup sh -c 'echo $$; exec sleep 10000' & read x"
+    for lacks in "", "pidfd-info":
+        with Holder(server, "lock", "--grace", "100ms", "/started", "--", "sh", "-c", f'echo $$; {SU} "$0"; false',
+                    start, prefix=lacking(lacks)) as holder:
+            (command,), (pid,) = holder.pids(), holder.pids()
+            await_surveys(command)
+            holder.process.stdin.close()
+            t.eq((holder.wait(), alive(pid)), (1, not lacks), f"the status, and the server, lacking {lacks!r}")
+            holder.says(f"descendants are stopped: {pid} (" if lacks else f"run on without the lock: {pid} (")
+
+
+def test_steps_are_found_without_the_lists_of_children(t, server):
+    with Holder(server, "lock", "--grace", "100ms", "/unlisted", *WITH_SESSION, prefix=lacking("children")) as holder:
+        pids = holder.pids()
+        with successor(server, "/unlisted", pids) as next_holder:
+            holder.process.terminate()
+            t.eq((holder.wait(), next_holder.rest()), (TERMINATED, ["held"]), "the status, and nothing runs on")
+        holder.says("this kernel lists no children")
+
+
+@pytest.mark.parametrize("lacks", ["", "pidfd-info"])
+def test_a_failure_spares_daemons_that_were_seen(t, server, lacks):
     daemon = "sh -c 'echo $$; exec sleep 10000'"
-    jobs = {"its starter waits, as pg_ctl does": f"setsid -fw {daemon} & read x; kill $!; wait; exit 3",
+    jobs = {"its starter waits, as pg_ctl does": 'sh -c "setsid $0 & read x"; exit 3',
             "a double fork leaves a zombie": 'setsid sh -c "$0 &" & exec grep -q never'}
     for name, job in jobs.items():
-        with Holder(server, "lock", "--grace", "100ms", "/seen", "--", "sh", "-c", "echo $$; " + job, daemon) as holder:
+        with Holder(server, "lock", "--grace", "100ms", "/seen", "--", "sh", "-c", "echo $$; " + job, daemon,
+                    prefix=lacking(lacks)) as holder:
             (command,), (pid,) = holder.pids(), holder.pids()
             await_surveys(command)
             holder.process.stdin.close()
@@ -477,6 +539,44 @@ def test_a_second_signal_stops_the_step(t, server):
             holder.process.terminate()
             t.eq((holder.wait(), alive(step)), (status, False), "the status, and the step")
         t.eq(len(children(server, "/twice/entries")), 1, "the item is not done")
+
+
+def signal_each(pid, sig):
+    """As systemd stops a unit."""
+    for each in [pid, *descendants(pid)]:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(each, sig)
+
+
+@pytest.mark.parametrize("kill, outer, wrapper", [
+    pytest.param(os.killpg, [], "", id="group"),
+    pytest.param(signal_each, [], "", id="each process"),
+    pytest.param(signal_each, [], "timeout 1h", id="each process, with another group"),
+    pytest.param(os.kill, ["lock", "/boss", "--", TOOL], "", id="outer lock"),
+    pytest.param(os.kill, ["lock", "/boss", "--", TOOL], "timeout 1h", id="outer lock, with another group")])
+def test_an_item_goes_back_if_the_signal_has_reached_a_step(t, server, kill, outer, wrapper):
+    path = f"/reached{t.tests}"
+    Tool(t, server).must("queue", "put", path, "item")
+    job = f"trap : TERM; {wrapper} sh -c 'echo $$; exec sleep 10000'; exit 0"
+    with Holder(server, *outer, "queue", "take", path, "--", "sh", "-c", job) as holder:
+        holder.pids()
+        kill(holder.pid, signal.SIGTERM)
+        t.eq((holder.wait(), len(children(server, path + "/entries"))), (TERMINATED, 1), "the status, and the item")
+
+
+def test_an_item_is_done_if_the_signal_has_reached_no_step(t, server):
+    alone = "import os, signal as s; s.signal(s.SIGTERM, lambda *_: None); print(os.getpid()); open('%s').readline()"
+    shielded = "trap : TERM; setsid sh -c 'echo $PPID; read x <%s'; exit 0"
+    os.mkfifo(gate := os.path.join(server.folder, "finish"))
+    for kill, job in (signal_each, [sys.executable, "-uc", alone % gate]), (os.killpg, ["sh", "-c", shielded % gate]):
+        Tool(t, server).must("queue", "put", "/unreached", "item")
+        with Holder(server, "queue", "take", "/unreached", "--", *job) as holder, open(gate, "r+b", 0) as file:
+            command, = holder.pids()
+            await_surveys(command)
+            kill(holder.pid, signal.SIGTERM)
+            await_surveys(command)
+            file.write(b"\n")
+            t.eq((holder.wait(), children(server, "/unreached/entries")), (0, []), kill.__name__)
 
 
 def test_wait_all(t, server):

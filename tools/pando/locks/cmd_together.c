@@ -378,7 +378,7 @@ static int stay(struct app *a, const struct call *c, struct registration *reg)
 		return app_refused(a, reg->result, c->args[0]);
 	if (r == INTERRUPTED && c->rest_n == 0)
 		return OK; /* that is how it ends: whether it was there already, nobody can know for certain */
-	return r != OK ? app_stopped(a, r) : run_service(a, c->rest, withdraw, reg);
+	return r != OK ? app_stopped(a, r) : run_registered(a, c->rest, withdraw, reg);
 }
 
 static int service_register(struct app *a, const struct call *c)

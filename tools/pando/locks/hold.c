@@ -66,19 +66,20 @@ static const struct {
 	{ "USR2", SIGUSR2 }, { "ALRM", SIGALRM }, { "WINCH", SIGWINCH } };
 enum { FORWARDABLE = countof(forwardable) };
 
-static bool add_signal(sigset_t *set, const char *name, size_t len)
+static bool add_signal(uint64_t *set, const char *name, size_t len)
 {
 	size_t prefix = strncasecmp(name, "SIG", 3) == 0 ? 3 : 0;
 	for (size_t i = 0; i < FORWARDABLE; i++)
 		if (prefix + strlen(forwardable[i].name) == len &&
-			strncasecmp(name + prefix, forwardable[i].name, len - prefix) == 0)
-			return sigaddset(set, forwardable[i].number) == 0;
+			strncasecmp(name + prefix, forwardable[i].name, len - prefix) == 0) {
+			*set |= JOB_BIT(forwardable[i].number);
+			return true;
+		}
 	return false;
 }
 
-static bool parse_signals(sigset_t *set, const char *list)
+static bool parse_signals(uint64_t *set, const char *list)
 {
-	sigemptyset(set);
 	while (list != NULL) {
 		size_t len = strcspn(list, ",");
 		if (!add_signal(set, list, len))
@@ -147,9 +148,10 @@ static int read_options(struct holding *h, bool is_election)
 	const char *signals = call_value(c, OPT_FORWARD);
 	if (c->rest_n == 0)
 		return app_fail(h->app, USAGE, "no command to run; add -- COMMAND");
-	if (!read_duration(h, 'w', &h->wait_ms) || !read_duration(h, OPT_GRACE, &h->guard.grace_ms))
+	if (!read_duration(h, 'w', &h->wait_ms) ||
+		!read_duration(h, OPT_GRACE, &h->guard.rules.grace_ms))
 		return USAGE;
-	if (!parse_signals(&h->guard.forwarded, signals))
+	if (!parse_signals(&h->guard.rules.forwarded, signals))
 		return app_fail(h->app, USAGE,
 			"--forward %s: expected a comma-separated list of HUP, QUIT, USR1, USR2, ALRM or WINCH",
 			signals);
@@ -158,13 +160,13 @@ static int read_options(struct holding *h, bool is_election)
 		return USAGE;
 	if (call_has(c, OPT_WAIT_ALL) && call_has(c, OPT_NO_WAIT_ALL))
 		return app_fail(h->app, USAGE, "--wait-all and --no-wait-all cannot be combined");
-	h->guard.descendants = call_has(c, OPT_WAIT_ALL)      ? RUN_WAIT_ALWAYS
-			       : call_has(c, OPT_NO_WAIT_ALL) ? RUN_LEAVE
-							      : RUN_WAIT_AFTER_SUCCESS;
+	h->guard.rules.rest = call_has(c, OPT_WAIT_ALL)      ? JOB_WAIT_ALWAYS
+			      : call_has(c, OPT_NO_WAIT_ALL) ? JOB_LEAVE
+							     : JOB_WAIT_AFTER_SUCCESS;
 	/* A service may be a daemon itself, and so may whatever --wait-all is to wait for. */
-	h->guard.spares_daemons = !is_election && !call_has(c, OPT_AGAIN) &&
-				  !call_has(c, OPT_CHECK) && signals == NULL &&
-				  !call_has_named(c, "slot") && !call_has(c, OPT_WAIT_ALL);
+	bool is_service = is_election || call_has(c, OPT_AGAIN) || call_has(c, OPT_CHECK) ||
+			  signals != NULL || call_has_named(c, "slot") || call_has(c, OPT_WAIT_ALL);
+	h->guard.rules.kind = is_service ? JOB_SERVICE : JOB_TASK;
 	h->guard.names_daemons = !call_has(c, 'q') && !call_has(c, OPT_NO_WAIT_ALL);
 	if (call_has_named(c, "kazoo") && call_has_named(c, "curator"))
 		return app_fail(h->app, USAGE, "--kazoo and --curator cannot be combined");
@@ -270,7 +272,7 @@ static int64_t job_time_left(void *arg)
 	/* The client notices a silent server when at most a third of the timeout is left. */
 	int64_t noticed_ms = t->seen.session_left_ms > 0 ? t->seen.session_left_ms : timeout_ms / 3;
 	int64_t grace_ms = noticed_ms / 2 > margin_ms ? noticed_ms / 2 - margin_ms : 0;
-	if (left_ms <= margin_ms + least(grace_ms, t->guard.grace_ms)) {
+	if (left_ms <= margin_ms + least(grace_ms, t->guard.rules.grace_ms)) {
 		report(t,
 			left_ms > 0
 				? "the session is about to expire; stopping the command before the lock can pass on"
@@ -541,7 +543,7 @@ int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool
 		.wait_ms = -1,
 		.lost_status = -1,
 		.skip_status = REFUSED,
-		.guard = { .grace_ms = GRACE_MS, .time_left = job_time_left },
+		.guard = { .rules.grace_ms = GRACE_MS, .time_left = job_time_left },
 		.first_session = pando_session_id(a->main.client),
 		.backoff_ms = BACKOFF_MIN_MS };
 	int r = read_options(&h, is_election) ?: run_check_proc(a);
@@ -552,8 +554,8 @@ int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool
 	struct sigaction previous[FORWARDABLE];
 	for (size_t i = 0; i < FORWARDABLE; i++) {
 		int sig = forwardable[i].number;
-		sigaction(sig, sigismember(&h.guard.forwarded, sig) == 1 ? &ignore : NULL,
-			&previous[i]);
+		sigaction(
+			sig, h.guard.rules.forwarded & JOB_BIT(sig) ? &ignore : NULL, &previous[i]);
 	}
 	bool idle = a->idle;
 	a->idle = h.wait_ms != 0; /* from here on -w limits the wait, and not --timeout */

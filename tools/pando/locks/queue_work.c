@@ -73,11 +73,7 @@ static int run_claimed(const struct queue_worker *w, const struct pando_item *it
 	struct app *a = w->app;
 	struct pando *c = a->main.client;
 	struct claim claim = { .worker = w,
-		.guard = { .grace_ms = GRACE_MS,
-			.descendants = RUN_LEAVE,
-			.spares_daemons = true,
-			.stops_by_itself = true } };
-	sigemptyset(&claim.guard.forwarded);
+		.guard.rules = { .kind = JOB_ITEM, .rest = JOB_LEAVE, .grace_ms = GRACE_MS } };
 	AUTO(rt_freep) char *taken = rt_format("%s/taken%s", w->path, strrchr(item->node, '/'));
 	struct pando_watch *watch = pando_watch_new(c, on_claim, &claim);
 	AUTO(ask_freep) struct ask *k = ask_new_quiet();

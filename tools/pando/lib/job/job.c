@@ -1,30 +1,35 @@
-/* What any of a job's supervisors can do to it.
- *
- * While the servers are unreachable, SIGKILL comes a sixteenth of the session timeout, at most a second, before the
- * earliest possible expiry. SIGTERM comes one grace period before that, but not until half of the time that
- * remained at the disconnect has passed. Warnings are dropped while standard error is blocked, so that they cannot
- * delay this. */
 #include "tools/pando/lib/job/job.h"
 
 #include <errno.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/ptrace.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_auto.h"
-#include "tools/pando/lib/job/job_members.h"
+#include "tools/pando/lib/job/job_signals.h"
 
-enum { KILL_AGAIN_MS = 10 };
+enum { WARNINGS_MAX = 10, NAMES_MAX = 5 };
 
-int64_t job_now(void)
+void job_done(struct job *job)
+{
+	job_core_done(&job->core);
+	proc_watches_done(&job->watches);
+	procs_done(&job->seized);
+	procs_done(&job->warned);
+}
+
+static int64_t clock_us(clockid_t clock)
 {
 	struct timespec t;
-	clock_gettime(CLOCK_BOOTTIME, &t);
-	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+	clock_gettime(clock, &t);
+	return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
 }
+
+int64_t job_now(void) { return clock_us(CLOCK_BOOTTIME) / 1000; }
 
 __attribute__((format(printf, 3, 0))) static void report(
 	struct app *a, bool is_note, const char *fmt, va_list ap)
@@ -59,20 +64,7 @@ void job_note(struct app *a, const char *fmt, ...)
 	va_end(ap);
 }
 
-static void record_exit(struct job_shared *s, const siginfo_t *child)
-{
-	for (int role = JOB_WITNESS; role <= JOB_COMMAND; role++) {
-		if (s->pid[role] != child->si_pid)
-			continue;
-		if (role == JOB_COMMAND) {
-			s->command_killed = child->si_code != CLD_EXITED;
-			s->status = child->si_status + (s->command_killed ? 128 : 0);
-		} else {
-			s->helper_killed = true;
-		}
-		s->pid[role] = 0;
-	}
-}
+/* ---- What the kernel knows ---- */
 
 void job_kill_check(struct job *job)
 {
@@ -86,9 +78,8 @@ void job_kill_check(struct job *job)
 
 void job_reap(struct job *job)
 {
-	struct job_shared *s = job->shared;
+	struct job_shared *s = job->core.shared;
 	for (;;) {
-		/* Record a child before reaping it: if we are killed in between, the next supervisor sees it again. */
 		siginfo_t child = { 0 };
 		if (waitid(P_ALL, 0, &child, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) != 0 &&
 			errno == ECHILD)
@@ -97,11 +88,14 @@ void job_reap(struct job *job)
 		if (pid == 0)
 			return;
 		bool stopped = child.si_code == CLD_STOPPED || child.si_code == CLD_TRAPPED;
-		if (!stopped)
-			record_exit(s, &child);
+		bool was_killed = child.si_code != CLD_EXITED;
+		int status = child.si_status + (was_killed ? 128 : 0);
+		if (!stopped) {
+			struct proc proc = proc_read(pid);
+			job_exited(&job->core, &proc, status, was_killed, job_now());
+		}
 		if (!stopped && pid == job->check_pid) {
-			job->check_status =
-				child.si_status + (child.si_code != CLD_EXITED ? 128 : 0);
+			job->check_status = status;
 			job_kill_check(job);
 		}
 		waitid(P_PID, (id_t)pid, &child, (stopped ? WSTOPPED : WEXITED) | WNOHANG);
@@ -110,132 +104,192 @@ void job_reap(struct job *job)
 	}
 }
 
-bool job_is_nested_watchdog(const struct proc *proc)
+static struct procs look(const struct job *job)
 {
-	return strcmp(proc->name, JOB_WATCHDOG_NAME) == 0 && getsid(proc->pid) == proc->pid;
+	const struct job_shared *s = job->core.shared;
+	struct procs table = { 0 };
+	if (job->core.rules.kind != JOB_UNGUARDED && !s->empty)
+		table = procs_below(s->pid[job_keeper(s)]);
+	pid_t command = s->pid[JOB_COMMAND];
+	if (command != 0 && procs_find(&table, command) == NULL)
+		procs_add(&table, proc_read(command));
+	return table;
 }
 
-static bool first_warning(struct job_shared *s, pid_t pid)
+/* The job's processes, or else its living daemons without their descendants, for procs_done. */
+static struct procs select_from(const struct procs *sorted, bool members)
 {
-	for (size_t i = 0; i < JOB_WARNINGS_MAX; i++) {
-		pid_t found = 0;
-		if (atomic_compare_exchange_strong(&s->warned[i], &found, pid) || found == pid)
-			return found == 0;
+	struct procs list = { 0 };
+	for (size_t i = 0; i < sorted->count; i++) {
+		const struct proc *proc = &sorted->items[i];
+		bool is_daemon = !proc->is_member && proc->tie != PROC_CHILD && proc->state != 'Z';
+		if (members ? proc->is_member : is_daemon)
+			procs_add(&list, *proc);
 	}
+	return list;
+}
+
+static struct procs look_for(const struct job *job, bool members)
+{
+	AUTO(procs_done) struct procs table = look(job);
+	job_sort(&job->core, &table);
+	return select_from(&table, members);
+}
+
+/* ---- Messages ---- */
+
+static void name(struct job *job, const char *what, const struct procs *list, const char *remedy)
+{
+	char names[NAMES_MAX * (sizeof list->items->name + 16) + 8] = "";
+	size_t len = 0;
+	for (size_t i = 0; i < list->count && i < NAMES_MAX; i++)
+		len += (size_t)snprintf(names + len, sizeof names - len, "%s%d (%s)",
+			i > 0 ? ", " : ": ", (int)list->items[i].pid, list->items[i].name);
+	job_note(job->app, "%s%s%s; %s", what, names, list->count > NAMES_MAX ? " and others" : "",
+		remedy);
+}
+
+static bool any_is_awake(const struct procs *list)
+{
+	for (size_t i = 0; i < list->count; i++)
+		if (list->items[i].state == 'R' || list->items[i].state == 'D')
+			return true;
 	return false;
 }
 
-bool job_signal(struct job *job, const struct proc *proc, int sig)
+/* One that is awake may be on its way out, as sudo's monitor is just after sudo. */
+void job_name_daemons(struct job *job)
+{
+	enum { SETTLE_MS = 500, LOOK_MS = 5 };
+	AUTO(procs_done) struct procs list = look_for(job, false);
+	for (int64_t end_ms = job_now() + SETTLE_MS; any_is_awake(&list) && job_now() < end_ms;) {
+		procs_done(&list);
+		(void)poll(NULL, 0, LOOK_MS);
+		list = look_for(job, false);
+	}
+	if (list.count > 0)
+		name(job, "the command has left daemons, which run on without the lock", &list,
+			"to hold it for them too, use --wait-all");
+}
+
+static void name_rest(struct job *job, const struct procs *table)
+{
+	AUTO(procs_done) struct procs list = select_from(table, true);
+	name(job,
+		job->core.shared->status == 0
+			? "the command has exited, and the lock is held for as long as its descendants run"
+			: "the command has failed, so its descendants are stopped",
+		&list,
+		job->core.rules.kind == JOB_TASK
+			? "to leave them running without the lock, start them with setsid -f, or use --no-wait-all"
+			: "to leave them running without the lock, use --no-wait-all");
+}
+
+static void warn_of_survivor(struct job *job, int seconds)
+{
+	AUTO(procs_done) struct procs list = look_for(job, true);
+	char who[80] = "a process of the command";
+	if (list.count > 0)
+		snprintf(who, sizeof who, "process %d (%s, state %c)", (int)list.items[0].pid,
+			list.items[0].name, list.items[0].state);
+	job_warn(job->app,
+		"%s has not exited %d s after SIGKILL; %s; check for a hung disk or mount, or reboot this host",
+		who, seconds,
+		job->passed_on ? "the lock is lost, so another holder may be running"
+			       : "the lock stays held until it does, so nobody can take over");
+}
+
+/* ---- Actions ---- */
+
+static void send_signal(struct job *job, const struct proc *proc, int sig)
 {
 	ASSERT(proc->pid > 0);
-	/* The watchdog of a nested pando has its own deadline to keep, and exits with its job. */
-	if (sig != SIGKILL && job_is_nested_watchdog(proc))
-		return false;
-	if (kill(proc->pid, sig) == 0)
-		return true;
-	if (errno == ESRCH || proc->state == 'Z' || !first_warning(job->shared, proc->pid))
-		return false;
+	if (kill(proc->pid, sig) == 0 || errno == ESRCH || proc->state == 'Z' ||
+		job_keeper(job->core.shared) != job->core.role ||
+		job->warned.count == WARNINGS_MAX || procs_find(&job->warned, proc->pid) != NULL)
+		return;
 	job_warn(job->app,
 		"cannot signal process %d (%s): %s; it has probably changed its user, "
 		"so signal it as that user or as root",
 		(int)proc->pid, proc->name, strerror(errno));
-	return false;
+	procs_add(&job->warned, *proc);
 }
 
-static void signal_once(struct job *job, const struct proc *proc, int sig, unsigned flags)
+/* A suspended thread that has a tracer does not run until the tracer detaches. */
+static void seize(struct job *job, pid_t pid)
 {
-	/* A signal to the group skips those that the sender may not signal; 0 finds and reports them. */
-	bool has_it = (flags & JOB_GROUP_HAS_IT) && getpgid(proc->pid) == job->group;
-	if (!has_it || sig == SIGTERM)
-		job_signal(job, proc, has_it ? 0 : sig);
-}
-
-void job_forward(struct job *job, int sig, unsigned flags)
-{
-	pid_t command = job->shared->pid[JOB_COMMAND], root = job_innermost(job);
-	AUTO(procs_done) struct procs list = job_processes(job);
-	for (size_t i = 0; i < list.count; i++)
-		if (command != 0 ? list.items[i].pid == command : list.items[i].parent == root)
-			signal_once(job, &list.items[i], sig, flags);
-}
-
-/* Sends SIGTERM to the processes that are not in `stopped`, and adds them to it. */
-static void terminate(struct job *job, unsigned flags, struct procs *stopped)
-{
-	const struct job_shared *s = job->shared;
-	bool is_first = stopped->count == 0;
-	/* The kernel sends the command SIGTERM when its parent dies. */
-	pid_t has_it = s->pid[JOB_WATCHDOG] == 0 ? s->pid[JOB_COMMAND] : 0;
-	if (is_first)
-		job_bind_sessions(job, flags & JOB_WAS_HIT);
-	/* Parents first: a script whose step is ended would otherwise begin the next one. */
-	AUTO(procs_done) struct procs list = job_processes(job);
-	for (size_t i = 0; i < list.count; i++) {
-		const struct proc *proc = &list.items[i];
-		if (!is_first && (proc->parent != getpid() || proc->state != '?' ||
-					 procs_have(stopped, proc->pid)))
+	AUTO(procs_done) struct procs threads = proc_threads(pid);
+	for (size_t i = 0; i < threads.count; i++) {
+		if (ptrace(PTRACE_SEIZE, threads.items[i].pid, NULL, NULL) != 0)
 			continue;
-		procs_add(stopped, *proc);
-		if (proc->pid != has_it)
-			signal_once(job, proc, SIGTERM, flags);
-		if (proc->state == 'T')
-			job_signal(job, proc, flags & JOB_LOCK_PASSED_ON ? SIGKILL : SIGCONT);
+		/* It may just have been resumed, and only a stopped thread can be detached. */
+		ptrace(PTRACE_INTERRUPT, threads.items[i].pid, NULL, NULL);
+		procs_add(&job->seized, threads.items[i]);
 	}
 }
 
-void job_stop_for_pando(struct job *job)
+/* False if the thread has yet to stop. */
+static bool detach(pid_t thread)
 {
-	if (job->shared->stop_delegated)
-		terminate(job, job->shared->stop_flags, &job->stopped);
+	siginfo_t stop;
+	if (ptrace(PTRACE_GETSIGINFO, thread, NULL, &stop) != 0)
+		return strchr("?Z", proc_read(thread).state) != NULL;
+	long intercepted = stop.si_code >> 8 == PTRACE_EVENT_STOP ? 0 : stop.si_signo;
+	return ptrace(PTRACE_DETACH, thread, NULL, intercepted) == 0;
 }
 
-void job_stop(struct job *job, unsigned flags)
+static void perform(struct job *job, const struct job_action *action, const struct procs *table)
 {
-	struct job_shared *s = job->shared;
-	int64_t now_ms = job_now(), unset = 0, never = JOB_NEVER;
-	bool has_deadline = !(flags & JOB_NO_DEADLINE) && job->grace_ms < JOB_NEVER - now_ms;
-	int64_t kill_at_ms = has_deadline ? now_ms + job->grace_ms : JOB_NEVER;
-	atomic_compare_exchange_strong(&s->kill_at_ms, &never, kill_at_ms);
-	if (!atomic_compare_exchange_strong(&s->kill_at_ms, &unset, kill_at_ms) ||
-		now_ms >= s->deadline_ms)
-		return;
-	if (job->guarded && proc_read(job_innermost(job)).state == '?') {
-		job_bind_sessions(job, flags & JOB_WAS_HIT); /* or the job might seem to be over */
-		s->stop_flags = flags;
-		s->stop_delegated = true;
-		job_wake_helpers(job);
-	} else {
-		AUTO(procs_done) struct procs stopped = { 0 };
-		terminate(job, flags, &stopped);
+	switch (action->verb) {
+	case JOB_SEND:
+		send_signal(job, &action->proc, action->value);
+		break;
+	case JOB_SEIZE:
+		seize(job, action->proc.pid);
+		break;
+	case JOB_WATCH:
+		proc_watch(&job->watches, action->proc.pid);
+		break;
+	case JOB_WAKE_PANDO:
+		job_signals_wake();
+		break;
+	case JOB_WAKE_HELPERS:
+		for (int role = JOB_WITNESS; role <= JOB_WATCHDOG; role++) {
+			pid_t pid = job->core.shared->pid[role];
+			if (pid != 0)
+				kill(pid, SIGCHLD);
+		}
+		break;
+	case JOB_NAME_REST:
+		name_rest(job, table);
+		break;
+	case JOB_WARN_OF_HELPER:
+		job_warn(job->app, "a helper process was killed; stopping the command");
+		break;
+	case JOB_WARN_OF_SURVIVOR:
+		warn_of_survivor(job, action->value);
+		break;
 	}
 }
 
-int job_enforce(struct job *job, int limit_ms)
+int job_turn(struct job *job, struct job_news news)
 {
-	struct job_shared *s = job->shared;
-	int64_t now_ms = job_now(), due_ms = s->deadline_ms;
-	if (now_ms >= due_ms && !atomic_exchange(&s->overdue, true))
-		s->kill_at_ms = now_ms; /* for good, even if the session turns out to be alive */
-	int64_t kill_at_ms = s->kill_at_ms;
-	if (kill_at_ms != 0 && kill_at_ms < due_ms)
-		due_ms = kill_at_ms;
-	int64_t wait_ms = due_ms - now_ms;
-	if (wait_ms <= 0) {
-		job_bind_sessions(job, false);
-		AUTO(procs_done) struct procs list = job_processes(job);
-		for (size_t i = 0; i < list.count; i++)
-			job_signal(job, &list.items[i], SIGKILL);
-		/* Repeat soon for processes that were being forked, then less often for unkillable ones. */
-		wait_ms = KILL_AGAIN_MS + (now_ms > kill_at_ms ? (now_ms - kill_at_ms) / 8 : 0);
+	struct job_core *core = &job->core;
+	AUTO(procs_done) struct procs table = { 0 };
+	int64_t cost_us = 0;
+	news.now_ms = job_now();
+	if (job_wake(core, &news)) {
+		int64_t began_us = clock_us(CLOCK_THREAD_CPUTIME_ID);
+		table = look(job);
+		proc_watches_poll(&job->watches, core);
+		cost_us = clock_us(CLOCK_THREAD_CPUTIME_ID) - began_us;
 	}
-	return wait_ms < limit_ms ? (int)wait_ms : limit_ms;
-}
-
-void job_wake_helpers(const struct job *job)
-{
-	for (int role = JOB_WITNESS; role <= JOB_WATCHDOG; role++) {
-		pid_t pid = job->shared->pid[role];
-		if (pid != 0)
-			kill(pid, SIGCHLD);
-	}
+	int wait_ms = job_keep(core, &table, cost_us, job_now());
+	for (size_t i = 0; i < core->action_count; i++)
+		perform(job, &core->actions[i], &table);
+	core->action_count = 0;
+	for (size_t i = core->keeper.holds ? 0 : job->seized.count; i-- > 0;)
+		if (detach(job->seized.items[i].pid))
+			job->seized.items[i] = job->seized.items[--job->seized.count];
+	return wait_ms;
 }

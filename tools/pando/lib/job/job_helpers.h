@@ -1,4 +1,4 @@
-/* The helper processes between pando and its command; job.h explains them. */
+/* The helper processes between pando and its command; core/job_core.h explains them. */
 #ifndef PANDO_JOB_HELPERS_H
 #define PANDO_JOB_HELPERS_H
 

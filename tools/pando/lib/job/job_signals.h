@@ -3,18 +3,15 @@
 #ifndef PANDO_JOB_SIGNALS_H
 #define PANDO_JOB_SIGNALS_H
 
-#include <signal.h>
-#include <stdatomic.h>
-#include <stdbool.h>
+#include <stdint.h>
 
-/* Installs handlers that set received[sig]. Signals that are ignored (nohup) stay so, unless they are in `forwarded`,
- * which may be NULL. Both must live until job_signals_end. Returns a descriptor that becomes readable after every
- * handled signal, SIGCHLD included, or -1 with errno set. Calls do not nest. */
-int job_signals_begin(atomic_bool received[NSIG], const sigset_t *forwarded);
+/* Installs handlers that add to the set *received, which must live until job_signals_end. Signals that are ignored
+ * (nohup) stay so, unless they are in `forwarded`. Returns a descriptor that becomes readable after every handled
+ * signal, SIGCHLD included, or -1 with errno set. Calls do not nest. */
+int job_signals_begin(_Atomic uint64_t *received, uint64_t forwarded);
 
-/* Whether a signal is one of those that are recorded, and whether it is one of `forwarded`. */
+/* Whether a signal is one of those that are recorded. */
 bool job_signals_recorded(int sig);
-bool job_signals_forwarded(int sig);
 
 /* Makes the descriptor readable. This also works in a child that keeps the descriptors for which job_signals_uses is
  * true. */

@@ -1,30 +1,14 @@
-/* Running another program while the session stays alive. job.h has the design. */
+/* Running another program while the session stays alive. core/job_core.h has the design. */
 #ifndef PANDO_RUN_H
 #define PANDO_RUN_H
-
-#include <signal.h>
 
 #include "tools/pando/cli/app.h"
 #include "tools/pando/lib/job/health_check.h"
 
-/* What becomes of the rest of the job when its program has exited by itself. */
-enum run_descendants {
-	RUN_WAIT_AFTER_SUCCESS, /* after any other status it is stopped */
-	RUN_WAIT_ALWAYS,
-	RUN_LEAVE
-};
-
 /* For a program that, with the rest of its job, may run only while a lock is held. */
 struct run_guard {
-	int64_t grace_ms; /* from SIGTERM to SIGKILL */
-	enum run_descendants descendants;
-	/* Not for a service. Its daemons are outside the job, whose rest gets grace_ms to finish after a failure. */
-	bool spares_daemons;
-	bool names_daemons; /* that it leaves */
-	/* A signal for pando becomes a SIGTERM for the program alone. A second one stops the job, which then cannot
-	 * succeed. SIGKILL comes only after `over`, or pando's death. */
-	bool stops_by_itself;
-	sigset_t forwarded; /* signals that go to the program instead of stopping it */
+	struct job_rules rules; /* run_program adds those that describe pando's own process */
+	bool names_daemons;     /* that it leaves */
 	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. May be NULL. */
 	int64_t (*time_left)(void *arg);
 	void *arg;
@@ -52,7 +36,7 @@ struct run_guard {
 
 /* The same without a guard, for a program that is of no use unless pando can log in. When servers refuse that, it gets
  * SIGTERM, and the result is NOT_ALLOWED. `withdraw` is called before the program is stopped for a signal. */
-[[nodiscard]] int run_service(
+[[nodiscard]] int run_registered(
 	struct app *a, char *const *argv, void (*withdraw)(void *arg), void *arg);
 
 #endif
