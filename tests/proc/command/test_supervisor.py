@@ -386,6 +386,7 @@ def test_a_worker_finishes_its_step(t, server):
     job = f"trap 'echo told' TERM; sh -c 'echo $PPID; read x <{gate}; echo done'; exit 0"
     with Holder(server, "queue", "take", "-n", "2", "/steps", "--", "sh", "-c", job) as holder:
         shell, = holder.pids()
+        until("a waiting shell", lambda: state(shell) == "S")
         mark = pauses(shell)
         holder.process.terminate()
         until("the signal", lambda: not alive(shell) or pauses(shell) > mark)
