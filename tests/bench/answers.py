@@ -26,6 +26,7 @@ import yaml
 import browser
 import bulk
 import command
+import command_table
 import figures
 import pandotest
 import proxy
@@ -59,8 +60,7 @@ access revoke app r /big; access delete app; user delete ann; team add shop; tea
 access load roles; access close --force
 find /big --name needle; du /big; dump /big; backup backup
 """
-# The last line above reads every node by its nature. These ask no server:
-OFFLINE = "acl id", "cert", "key list", "key use", "key remove", "setup", "sim", "audit verify", "help", "version"
+# The last line above reads every node by its nature. The other commands that ask a server run their examples.
 FILES = {"script": "set /big/app/a y\n", "application.properties": "k=w\n", "roles": "mode off\n",
          "token": "0123456789abcdef" * 2,
          "keys": '{"header": {"revision": 2}, "kvs": [{"key": "aw==", "value": "dg=="}], "count": 1}'}
@@ -115,18 +115,19 @@ def lines_of(text: str) -> list[str]:
     return re.split(r"; |\n", text.strip())
 
 
-def missing_rows(tool: str) -> list[str]:
-    """The commands of `pando help all` and the operations of openapi.yaml that nothing here measures."""
-    listed = subprocess.check_output([tool, "help", "all"], text=True)
-    commands = [re.sub(r"^--keyring \w+ ", "", line) + " " for line in lines_of(COMMANDS)]
-    missing = [name for name in re.findall(r"(?m)^  ([a-z]+(?: [a-z]+)?) ", listed)
-               if not name.startswith(OFFLINE) and not any(line.startswith(name + " ") for line in commands)]
+def example_steps(tool: str) -> list[str]:
+    """Those of the commands that COMMANDS leaves out."""
+    lines = "".join(f"pando {line}\n" for line in lines_of(COMMANDS))
+    return [step for row in command_table.left_out(lines, lacking=["local"], tool=tool) for step in row.steps]
+
+
+def missing_rows() -> list[str]:
+    """The operations of openapi.yaml that nothing here measures."""
     spec = yaml.safe_load(pathlib.Path(pandotest.ROOT, "daemon/front/v1/openapi.yaml").read_text())
     routes = [f"{method.upper()} {path}" for path, item in spec["paths"].items()
               for method in item.keys() - {"parameters"}]
     patterns = {route: re.sub(r"\{\w+\}", ".+", route) + r"($|[ ?])" for route in routes}
-    return missing + [route for route in routes
-                      if not any(re.match(patterns[route], line) for line in lines_of(ROUTES))]
+    return [route for route in routes if not any(re.match(patterns[route], line) for line in lines_of(ROUTES))]
 
 
 def ballast(shape: str) -> Iterator[str]:
@@ -140,13 +141,15 @@ def ballast(shape: str) -> Iterator[str]:
 
 def plant(client: zkwire.Client, shape: str, nodes: int) -> dict[str, str]:
     """Returns the values of the rows' variables."""
-    bulk.write(client, "create", ["/big", "/big/app", "/big/app/a", "/big/app/lock"], b"old")
+    bulk.write(client, "create", ["/big", "/big/app", "/big/app/a", "/big/app/lock", "/demo"], b"old")
+    start = client.call("create", "/demo/db", b"primary").zxid - 1
     paths = ballast(shape)
     for batch in bulk.batches(range(nodes), 100):
         assert bulk.write(client, "create", itertools.islice(paths, len(batch)), b"v" * 50), "the server is full"
     client.must("create", "/big/app/lock/lock-", b"me", zkwire.OPEN_ACL, zkwire.EPHEMERAL | zkwire.SEQUENTIAL)
     zxid = client.call("set", "/big/app/a", b"new").zxid
-    return {"$AT": hex(zxid - 1), "$ID": hex(zxid), "$DIGEST": "digest:ann:" + roles.ANN_HASH}
+    return {"$START": hex(start), "$AT": hex(zxid - 1), "$ID": hex(zxid),
+            "$DIGEST": "digest:ann:" + roles.ANN_HASH}
 
 
 def cpu_ms(server: pandotest.Server) -> float:
@@ -235,8 +238,11 @@ def columns(tool: str, only: str, page: Page | None, tree: tuple[str, int], is_f
             return re.sub(r"\$\w+", lambda name: points.get(name[0], name[0]), line)
         rows = {f"#/{view}": functools.partial(run_view, page, port, view) for view in VIEWS if page}
         rows |= {line: functools.partial(run_route, port, headers, filled(line)) for line in lines_of(ROUTES)}
-        rows |= {"pando " + line: functools.partial(run_command, tool, hosts, folder, filled(line))
-                 for line in lines_of(COMMANDS)}
+        for line in ["pando " + line for line in lines_of(COMMANDS)] + example_steps(tool):
+            if line.startswith("echo "):
+                subprocess.run(["sh", "-c", line], cwd=folder, check=True)
+            else:
+                rows[line] = functools.partial(run_command, tool, hosts, folder, filled(line.removeprefix("pando ")))
         return {name: round_trips([far, far_http], work) if is_far else measure(server, work)
                 for name, work in rows.items() if re.search(only, name)}
 
@@ -255,7 +261,7 @@ def main() -> None:
     parser.add_argument("--only", default="", metavar="REGEX", help="measure the rows whose names match")
     options = parser.parse_args()
     run = figures.Run(options)
-    if missing := missing_rows(run.built("tools/pando")):
+    if missing := missing_rows():
         sys.exit("add rows for " + ", ".join(missing))
     wants_page = not browser.missing() and any(re.search(options.only, "#/" + view) for view in VIEWS)
     with Page() if wants_page else contextlib.nullcontext() as page:

@@ -4,12 +4,13 @@ import json
 import pathlib
 import re
 import shlex
-import subprocess
+import string
 
 import pytest
 
 import command
 import command_meter
+import command_table
 from logins import SUPER_DIGEST, digest_id
 
 pytestmark = pytest.mark.no_asan
@@ -32,20 +33,30 @@ FILES = {
 }
 
 
-def measure(server, client, example, **names):
+def measure(server, client, example, env):
     """Its exit status, and the figures of its row."""
-    line, _, source = example.format(**names).partition(" < ")
+    line, _, source = string.Template(example).safe_substitute(env).partition(" <")
     before = client.call("sync", "/").zxid
-    with open(pathlib.Path(server.folder, source) if source else "/dev/null", "rb") as stdin:
+    with open(pathlib.Path(server.folder, source.strip()) if source else "/dev/null", "rb") as stdin:
         cost = command_meter.measure(server, shlex.split(line), stdin, PANDO_AUTH="digest:" + ROOT_USER,
                                      VISUAL="sed -i s/$/!/")
     trips = "-" if cost.has_threads or " -- " in line else cost.trips
     return cost.status, [trips, cost.requests, client.call("sync", "/").zxid - before, cost.bytes_read]
 
 
+def with_every_command(text):
+    """Adds a row of zeros with the example of each command that has none, and whose cost can be counted."""
+    lines = "".join(f"pando {row[5]}\n" for row in ROW.finditer(text))
+    return text + "".join(f"0 0 0 0  {row.example}\n"
+                          for row in command_table.left_out(lines, lacking=["local", "varies"]))
+
+
 def test_costs(t):
     def run(row):
-        status, found = measure(server, client, row[5], start=hex(start), source=source.hosts)
+        *earlier, last = row[5].split("; ")
+        if earlier:
+            command.expect(t, command_table.run("; ".join(earlier), env, server.folder), 0)
+        status, found = measure(server, client, last.removeprefix("pando "), env)
         t.eq(status, 0, row[5])
         expected = [figure if figure == "-" else int(figure) for figure in row.groups()[:4]]
         # Some replies have the names of the host and the user.
@@ -58,16 +69,8 @@ def test_costs(t):
         for name, text in FILES.items():
             pathlib.Path(server.folder, name).write_text(text)
         command.Tool(t, source).must("load", data=FILES["tree.dump"].replace("/tree", "/far").encode())
-        start = client.call("sync", "/").zxid
-        text = ROW.sub(run, GOLDEN.read_text())
+        env = command_table.prepare(command_table.shell_environment(server, PANDO_AUTH="digest:" + ROOT_USER,
+                                                                    SOURCE=source.hosts), server.folder)
+        text = ROW.sub(run, with_every_command(GOLDEN.read_text()))
     if t.options.rewrite:
         GOLDEN.write_text(text)
-
-
-def test_no_command_is_left_out(t):
-    text = GOLDEN.read_text()
-    excused = re.split(r"[,:]\s+|\n", text.partition("Not counted")[2])
-    examples = [row[5] + " " for row in ROW.finditer(text)]
-    table = json.loads(subprocess.run([command.TOOL, "command-table"], stdout=subprocess.PIPE, check=True).stdout)
-    t.eq([each["name"] for each in table["commands"] if not each["shellOnly"] and each["name"] not in excused
-          and not any(example.startswith(each["name"] + " ") for example in examples)], [], "commands without a row")

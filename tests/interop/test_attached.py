@@ -1,6 +1,6 @@
 """Administers an ensemble from `pando setup` while the applications of tests/lib/python/attached.py use it.
 
-It runs each line of commands.txt twice, and fails if a command of `pando help all` has no line."""
+It runs each line of commands.txt twice, and the example of each command that has no line."""
 
 import pathlib
 import re
@@ -10,9 +10,10 @@ import time
 import pytest
 
 import attached
+import command_table
 import ensemble
 import pandotest
-from command import expect, pando
+from command import expect
 from variants import Variant
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -56,15 +57,6 @@ def apps(shared):
     return shared.get()[1]
 
 
-def test_no_command_is_left_out(t):
-    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
-    t.ok({"ls", "user passwd", "version"} < set(names), f"the command table: {names}")
-    scripts = "\n".join(script for steps in read_steps().values() for script, _ in steps)
-    # The longest name wins, so that `history status` does not count for `history`.
-    used = re.findall(rf"pando (?:--\S+ \S+ )?({'|'.join(sorted(names, key=len, reverse=True))})\b", scripts)
-    t.eq(sorted(set(names) - set(used)), [], "commands without a line in tests/interop/commands.txt")
-
-
 @pytest.mark.parametrize_by("steps", lambda _: read_steps())
 def test_commands_twice(t, d, apps, steps):
     with d[1].client() as client:
@@ -78,6 +70,13 @@ def test_commands_twice(t, d, apps, steps):
             status, text = d.shell(variables + script)
             t.eq(status, wanted, f"run {run} of `{script}`, which said {text[-400:]!r}")
             apps.glance(f"run {run} of `{script}`")
+
+
+def test_examples_of_the_other_commands(t, d, apps):
+    start = d.run(command_table.PREPARE).strip()
+    for row in command_table.left_out("\n".join(script for steps in read_steps().values() for script, _ in steps)):
+        expect(t, d.shell(f"set -e; START={start}; {row.example}"), 0)
+        apps.glance(row.example)
 
 
 def test_warns_of_a_latch(t, d, apps):

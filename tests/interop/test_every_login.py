@@ -7,25 +7,18 @@ import tempfile
 
 import pytest
 
+import command_table
 import kdc
 import pandotest
 import pki
-from command import PATIENCE, TOOL, environment, expect, pando
-from command_lines import SUPER_USER, TEAM
+from command import PATIENCE, pando
+from command_lines import TEAM, for_super_user
 from logins import JAAS, write
 from roles import ROOT, SETTINGS, run_as
 
 pytestmark = [pytest.mark.slow, pytest.mark.interop, pytest.mark.needs("sasl")]
 
 SERVICE = "zookeeper/127.0.0.1"
-WITHOUT_SESSION = ("audit verify, cert check, cert init, cert issue, cert revoke, help, key list, key remove, key use, "
-                   "setup, sim, version")
-
-
-def test_no_command_is_left_out(t):
-    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
-    used = re.findall(rf"pando ({'|'.join(sorted(names, key=len, reverse=True))})\b", TEAM + SUPER_USER)
-    t.eq(", ".join(sorted(set(names) - set(used))), WITHOUT_SESSION, "commands without a line")
 
 
 def all_commands(t, settings, login, lines):
@@ -38,8 +31,8 @@ def all_commands(t, settings, login, lines):
         start = re.search(r"cZxid = (\w+)", run_as(t, server.hosts, "stat /app"))[1]
         for line in "ls /app", "sessions":
             t.ok(pando(server, *line.split())[0] != 0, line + " without a login")
-        env = environment(server, PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"], START=start,
-                          PANDO_KEYRING="ring", C="--root /app/config", B="--root /app --connections 2", **login)
+        env = command_table.shell_environment(server, START=start, PANDO_KEYRING="ring", C="--root /app/config",
+                                              B="--root /app --connections 2", **login)
         for line in filter(None, lines.splitlines()):
             done = subprocess.run(["sh", "-ec", line], env=env, cwd=server.folder, stdin=subprocess.DEVNULL, text=True,
                                   capture_output=True, timeout=PATIENCE, check=False)
@@ -83,7 +76,7 @@ LOGINS = {
 
 @pytest.mark.parametrize("login", LOGINS)
 def test_the_super_user(t, realm, ca, settings, login):
-    all_commands(t, settings, LOGINS[login](realm, ca), TEAM + SUPER_USER)
+    all_commands(t, settings, LOGINS[login](realm, ca), f"{TEAM}{command_table.PREPARE}\n{for_super_user()}")
 
 
 @pytest.mark.parametrize("name", ["app.password", "token"])

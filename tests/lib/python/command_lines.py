@@ -1,5 +1,7 @@
 """A use of every command that needs a session."""
 
+import command_table
+
 # Lines for sh -e, which the team app may run with the right m.
 TEAM = """
 pando create /app/a 1; pando set /app/a 2; pando put /app/b 1; VISUAL='sed -i s/2/3/' pando edit /app/a
@@ -28,16 +30,8 @@ for load in get set mixed create fill watch lock; do pando bench $B --count 5 --
 for load in sessions idle reconnect; do pando bench $B --seconds 0.01 --threads 2 $load; done
 pando bench --root /app/deep --seconds 0.01 probe
 """
-SUPER_USER = """
-pando quota set -N 999 /app; pando quota get; pando quota delete /app; pando members; pando history purge /app/a
-pando access grant x rw /x; pando access revoke x w /x; pando access bind x sasl:x; pando access test sasl:x /x
-pando access limit x sessions 9; pando access unbind x sasl:x; pando access delete x; pando access list
-pando get /zookeeper/access | pando access load -; pando access mode dry-run; pando access close --force
-pando team add t; pando team list; pando admin add t; pando admin list; pando admin remove t; pando team delete t
-pando user add -g u; pando user passwd -g u; pando user list; pando user mode
-id=digest:$(pando acl id a:b); pando user map u $id; pando user unmap u $id
-pando token new u a; echo 0123456789abcdefghijklm | pando token import u b; pando token revoke u a; pando user delete u
-pando keyspace create /k; pando keyspace close /k; pando keyspace list
-echo '{"header":{"revision":1}}' | pando keyspace import /k -
-pando backup whole; pando config protect $C
-"""
+
+
+def for_super_user():
+    """The examples of the other commands, one to a line. They need command_table.PREPARE."""
+    return "".join(row.example + "\n" for row in command_table.left_out(TEAM, lacking=["local"]))

@@ -8,6 +8,7 @@ import termios
 
 import pytest
 
+import command_table
 import pandotest
 import roles
 import zkwire
@@ -22,44 +23,30 @@ VARIANTS = [
     Variant("tour", pytest.mark.slow, slow=True),
 ]
 
-# Every command of `pando help all` needs a place here. Some are refused, which tries their messages.
+# Besides the commands' examples: more to print, and refusals, which try their messages.
 TOUR = """
-create -p /shop/settings/rate 1; set /shop/settings/rate 2; put /shop/note text; edit /shop/note; get /shop/note
-ls /shop; ls -l /shop; ls -R /shop; tree -v /shop; find /shop; stat /shop; count /shop; du /shop; sync; check /shop
+create -p /shop/settings/rate 1; put /shop/note text; ls /shop; ls -l /shop; ls -R /shop; tree -v /shop; find /shop
 cp -r /shop/settings /shop/copy; mv /shop/copy /shop/moved; delete /shop; delete -r /shop/moved; multi /dev/null
-watch -r -n 2 --from 0x1 /shop; history; history status; why /shop/copy; why /locks/report; log -r -v /shop
-diff --from 0x1 /shop; undo -n /shop; undo -y /shop/moved; restore -n --at 0x1 /shop; history purge /shop/note
-acl get /shop; acl set /shop/note world:anyone:r; acl id a:b; whoami
+watch -r -n 2 --from 0x1 /shop; history; why /shop/copy; why /locks/report; log -r -v /shop; diff --from 0x1 /shop
+undo -n /shop; undo -y /shop/moved; restore -n --at 0x1 /shop
 access grant billing all /shop; access bind billing ip:127.0.0.1; access limit billing sessions 1000; access list
-access test ip:127.0.0.1 /shop; access mode dry-run; top -n 1 -d 100ms; access unbind billing ip:127.0.0.1
-access revoke billing all /shop; access delete billing; access load /dev/null
-team add mail; team list; admin add mail; admin list; admin remove mail
-user add --generate bob; user passwd --generate bob; user map bob digest:x; user list
-user unmap bob digest:x; user mode; token new bob ci; token import bob old; token revoke bob ci; user delete bob
-team delete mail; quota set -n 100 /shop; quota get; quota get /shop; quota delete /shop
-cert init pki; cert issue pki web; cert check pki/web.crt; cert revoke pki web
-lock -w 0 /locks/report -- true; elect -v /leader -- true; semaphore /pool 2 -- true; locks; holders /locks/report
-revoke /leader; barrier set /gate; barrier lift /gate; barrier wait /gate; barrier join /round 1
-queue put /jobs one; queue take -n 1 /jobs; service register /services web 80 -- true; service list /services
-config set application rate=1 greeting=hello; config get rate; config explain; config render; config watch --bad
-config unset application rate; config import missing.yml; config history; config diff 1; config rollback 1
-config prune --keep 1; config protect
-key new --name old ring; key new --name new ring; key use new ring; key list ring; key rotate --keyring ring /shop
-key rebind --keyring ring --from /old /shop; key remove old ring
-keyspace create /etcd; keyspace list; keyspace close /etcd; keyspace import /etcd /dev/null
-setup prod 127.0.0.1 127.0.0.2 127.0.0.3; status; doctor; sessions; members; ephemerals
-bench get --connections 1 --nodes 2 --count 10 --warmup 0; sim --help; audit head; audit verify /dev/null
-backup whole.backup; backup --check whole.backup; dump /missing; load /dev/null; import SERVERS /missing
-shell /dev/null; help; help all; version; access close
+access test ip:127.0.0.1 /shop; access mode dry-run; top -n 1 -d 100ms; access load /dev/null
+user add --generate bob; user map bob digest:x; user unmap bob digest:x; token import bob old
+quota set -n 100 /shop; quota get; quota get /shop
+lock -w 0 /locks/report -- true; elect -v /leader -- true; locks; holders /locks/report; revoke /leader; ephemerals
+config set application rate=1 greeting=hello; config explain; config watch --bad; config import missing.yml
+config diff 1; config rollback 1; keyspace create /etcd; keyspace close /etcd; keyspace import /etcd /dev/null
+audit verify /dev/null; backup whole.backup; backup --check whole.backup; dump /missing; load /dev/null
+import $PANDO_SERVERS /missing; help; help all; access close
 """
 
 
-def on_terminal(server, columns, *words):
+def on_terminal(server, columns, *words, program=TOOL, **variables):
     ours, theirs = os.openpty()
     termios.tcsetwinsize(theirs, (24, columns))
     text = b""
-    with subprocess.Popen([TOOL, *words], stdin=subprocess.DEVNULL, stdout=theirs, stderr=theirs,
-                          env=environment(server, PANDO_AUTH=roles.ROOT, VISUAL="true", LC_ALL="C.UTF-8")):
+    env = command_table.shell_environment(server, PANDO_AUTH=roles.ROOT, LC_ALL="C.UTF-8", **variables)
+    with subprocess.Popen([program, *words], stdin=subprocess.DEVNULL, stdout=theirs, stderr=theirs, env=env):
         os.close(theirs)
         with contextlib.suppress(OSError):  # the end of a terminal's output
             while more := os.read(ours, 65536):
@@ -80,17 +67,19 @@ def server(t):
     pytest.param(100, id="every command fits 100 columns"),
 ])
 def test_every_command_fits(t, columns):
-    names = re.findall(r"^  ([a-z]+(?: [a-z]+)?)\b", pando("help", "all")[1], re.M)
-    lines = re.split("; |\n", TOUR.strip())
-    t.eq([name for name in names if not any(f"{line} ".startswith(name + " ") for line in lines)], [], "left out")
+    commands = command_table.rows()
+    lines = ["pando " + line for line in re.split("; |\n", TOUR.strip())]
+    lines += [line for command in commands for line in (command.example, "pando help " + command.name)]
     with Ensemble(t.server_class, settings={**roles.SETTINGS, "unsafeNoFsync": "yes"}, wired=False) as e, \
             e.wait_whole().client(timeout=600000) as client, contextlib.chdir(e[1].folder):
         client.must("multi", [("create", "/locks", b""), ("create", "/locks/report", b"")])
         for holder in b"web-1.example.com:31337", b"web-2.example.com:4242":
             client.must("create", "/locks/report/_c_0b3c5a1e-7b52-4f39-9e83-25d0c7a1b6f4-lock-", holder,
                         zkwire.OPEN_ACL, zkwire.EPHEMERAL | zkwire.SEQUENTIAL)
-        for line in lines + ["help " + name for name in names]:
-            text = on_terminal(e, columns, "--linearizable", *line.replace("SERVERS", e.hosts).split())
+        start = command_table.prepare(command_table.shell_environment(e), ".")["START"]
+        for line in lines:
+            text = on_terminal(e, columns, "-c", line.replace("pando ", "pando --linearizable "), program="sh",
+                               START=start)
             # A word, such as a path, stays in one piece so that it can be copied. So does a command to paste.
             wide = [row for row in text.splitlines() if len(row) > columns]
             t.eq([row for row in wide if not re.fullmatch(r" *(\S+|`.*`\S?)", row)], [], line)

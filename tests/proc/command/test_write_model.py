@@ -22,6 +22,7 @@ import shlex
 
 import pytest
 
+import command_table
 import roles
 from awkward_tree import CONTENDERS, OLDEST_LEVEL, PASSWORD, World, differences, leaks, within
 from command import expect, pando
@@ -37,11 +38,6 @@ VARIANTS = [
 ]
 
 LAYER, SECRET, HISTORY = "/config/layers/shop", "/shop/vault/password", "/config/history"
-NO_WRITES = """ls, tree, find, du, get, stat, count, check, sync, watch, why, log, diff, history, history status,
-acl get, acl id, whoami, access list, access test, user list, quota get, cert init, cert issue, cert check, cert revoke,
-locks, holders, barrier wait, team list, service list, config get, config explain, config render, config watch,
-config history, config diff, key new, key list, key use, key remove, keyspace list, setup, status, doctor, top,
-admin list, sessions, members, ephemerals, bench, sim, audit head, audit verify, backup, dump, help, version"""
 
 
 @dataclasses.dataclass
@@ -315,12 +311,9 @@ def source(t):
 
 
 def test_no_command_is_left_out(t):
-    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
-    t.ok({"ls", "user passwd"} < set(names), f"the command table: {names}")
-    lines = [write.line for family in FAMILIES for write in family(random.Random(0))]
-    used = {max((name for name in names if (line + " ").startswith(name + " ")), key=len) for line in lines}
-    t.eq(sorted(set(names) - used - {"multi", "shell", *re.split(r",\s", NO_WRITES)}), [],
-         "commands that are in no family of this test, and not in NO_WRITES")
+    lines = "".join(f"pando {write.line}\n" for family in FAMILIES for write in family(random.Random(0)))
+    t.eq({row.name for row in command_table.left_out(lines, having=["writes"])}, {"multi", "shell"},
+         "writing commands in no family, since they are interfaces")
 
 
 @pytest.mark.parametrize("family", FAMILIES)

@@ -11,12 +11,13 @@ import subprocess
 
 import pytest
 
+import command_table
 import consul_cluster
 import pandotest
 import roles
 import web
 import zkwire
-from command import PATIENCE, TOOL, environment, expect, pando
+from command import PATIENCE, TOOL, environment, expect
 from consul_cluster import b64
 from variants import Variant
 
@@ -225,12 +226,8 @@ def twin(worlds):
 
 
 def test_no_command_is_left_out(t):
-    table = read_table()
-    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
-    t.ok({"ls", "user passwd"} < set(names), f"the command table: {names}")
-    used = re.findall(rf"pando ({'|'.join(sorted(names, key=len, reverse=True))})\b", str(table))
-    t.eq(sorted(set(names) - {*used, *", ".join(table["not run"]).split(", ")}), [],
-         "commands without a place in tests/proc/history/undo_commands.txt")
+    t.eq([row.name for row in command_table.left_out(str(read_table()), having=["writes"])], [],
+         "writing commands without a place in tests/proc/history/undo_commands.txt")
 
 
 @pytest.mark.parametrize_by("line, is_busy", lambda options: {

@@ -20,7 +20,8 @@ import web
 import zkwire
 from accounts import basic, client, password, store
 from command import PATIENCE, TOOL, environment, expect, pando
-from command_lines import SUPER_USER, TEAM
+from command_lines import TEAM, for_super_user
+from command_table import PREPARE
 from ensemble import Ensemble
 from grpc_wire import Connection, decode, framed
 from logins import SUPER_DIGEST
@@ -78,17 +79,18 @@ def shell(s, line, login, **more):
 
 # The first pattern that a command's line matches gives its row. The team's other lines are TA, and the rest A.
 COMMANDS = [(r"pando (whoami|status|key new|history status)\b|id=", ALL), (r"pando sync ", ALL),
-            (r"pando config protect", "TA"),
+            (r"pando config protect \$C", "TA"),
             (r"pando (members|keyspace list)", "OTA"), (r"pando backup", "BA"), (r"pando quota get$", "A")]
 # These serve anybody with what he may see, which other tests check; or they are no single request.
 PARTIAL = r"pando (doctor|top|audit|sessions|bench|shell|config watch)|^for |^done|^kill|^read|^mkfifo|^echo c="
 
 
 def test_commands(t):
-    """test_every_login.py sees to it that every command has a line. An administrator runs them all."""
+    """An administrator runs them all."""
     with ensemble(t, {"audit.enable": "false"}) as s:
         start = re.search(r"cZxid = (\w+)", s.run("stat /app"))[1]
-        for lines, usual in (TEAM, "TA"), (SUPER_USER, "A"):
+        t.eq(shell(s, PREPARE, CALLERS["A"]).returncode, 0, "the examples' nodes")
+        for lines, usual in (TEAM, "TA"), (for_super_user() + "pando config protect $C", "A"):
             for whole in filter(None, lines.replace("; pando audit head", "").splitlines()):
                 if re.search(PARTIAL, whole) or "id=" in whole:
                     done = shell(s, whole, CALLERS["A"], START=start)
@@ -101,7 +103,7 @@ def test_commands(t):
 
 def refuse_then_run(t, s, line, row, start):
     """A write can succeed only once, so of those who are admitted to one only the last runs it."""
-    is_local = re.match(r"pando key new|echo c=", line)
+    is_local = re.match(r"pando key new|echo [^|]*$", line)
     for letter, login in CALLERS.items():
         if is_local and letter != "A" or letter == "T" and row == "TA":
             continue

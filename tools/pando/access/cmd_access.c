@@ -496,26 +496,40 @@ static const struct opt close_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "access list", "[ROLE]", "print the mode and the roles", NULL, access_list, CMD_READS },
+	{ "access list", "[ROLE]", "print the mode and the roles", NULL, access_list, CMD_READS,
+		.example = "pando access list" },
 	{ "access grant", "ROLE RIGHTS PATH", "give a role rights on a subtree", NULL, access_grant,
-		0 },
+		CMD_WRITES, .example = "pando access grant granted r /demo" },
 	{ "access revoke", "ROLE RIGHTS PATH", "take rights on a subtree from a role", NULL,
-		access_revoke, 0 },
-	{ "access bind", "ROLE ID", "give a role to an identity", NULL, access_bind, 0 },
-	{ "access unbind", "ROLE ID", "take a role from an identity", NULL, access_remove, 0 },
+		access_revoke, CMD_WRITES,
+		.example =
+			"pando access grant revoked rw /demo; pando access revoke revoked w /demo" },
+	{ "access bind", "ROLE ID", "give a role to an identity", NULL, access_bind, CMD_WRITES,
+		.example = "pando access grant bound r /demo; pando access bind bound sasl:ann" },
+	{ "access unbind", "ROLE ID", "take a role from an identity", NULL, access_remove,
+		CMD_WRITES,
+		.example =
+			"pando access grant unbound r /demo; pando access bind unbound sasl:ann; "
+			"pando access unbind unbound sasl:ann" },
 	{ "access limit", "ROLE WHAT N",
 		"limit a role's sessions, watches, requests or write-bytes", NULL, access_limit,
-		0 },
+		CMD_WRITES,
+		.example = "pando access grant limited r /demo; "
+			   "pando access limit limited sessions 9" },
 	{ "access delete", "ROLE", "delete a role with its grants, bindings and limits", NULL,
-		access_remove, 0 },
+		access_remove, CMD_WRITES,
+		.example = "pando access grant deleted r /demo; pando access delete deleted" },
 	{ "access mode", "[MODE]", "print the mode, or set it: off, dry-run or enforce", NULL,
-		access_mode, 0 },
+		access_mode, CMD_WRITES, .example = "pando access mode dry-run" },
 	{ "access close", "", "require accounts and enforce the roles, on all ports", close_opts,
-		access_close, 0 },
+		access_close, CMD_WRITES | CMD_VARIES, .example = "pando access close --force" },
 	{ "access load", "FILE", "replace the mode and all roles with those of a file", NULL,
-		access_load, 0 },
+		access_load, CMD_WRITES,
+		.example = "pando access grant loaded r /demo; pando get /zookeeper/access >roles; "
+			   "pando access load roles" },
 	{ "access test", "ID PATH", "explain what an identity may do with a node", test_opts,
-		access_test, CMD_SUBTREE | CMD_READS },
+		access_test, CMD_SUBTREE | CMD_READS,
+		.example = "pando access test sasl:ann /demo" },
 	{ 0 },
 };
 

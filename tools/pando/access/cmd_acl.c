@@ -231,13 +231,20 @@ static const struct opt set_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "acl get", "PATH", "print a node's ACL", get_opts, acl_get, CMD_SUBTREE | CMD_READS },
-	{ "acl set", "PATH ACL", "set a node's ACL", set_opts, acl_set, CMD_SUBTREE },
+	{ "acl get", "PATH", "print a node's ACL", get_opts, acl_get, CMD_SUBTREE | CMD_READS,
+		.example = "pando acl get /demo" },
+	{ "acl set", "PATH ACL", "set a node's ACL", set_opts, acl_set,
+		CMD_SUBTREE | CMD_WRITES | CMD_BULK,
+		.example = "pando put /demo/public v; pando acl set /demo/public world:anyone:r" },
 	{ "acl id", "USER:PASSWORD", "print the digest id for a user name and password", NULL,
-		acl_id, CMD_OFFLINE | CMD_READS },
-	{ "whoami", "", "print this session's authenticated identities", NULL, whoami, CMD_READS },
+		acl_id, CMD_OFFLINE | CMD_READS | CMD_LOCAL,
+		.example = "pando acl id ann:secret" },
+	{ "whoami", "", "print this session's authenticated identities", NULL, whoami, CMD_READS,
+		.example = "pando whoami" },
 	{ "addauth", "SCHEME [ID]", "authenticate, as in addauth digest ann:secret", NULL, addauth,
-		CMD_SHELL },
+		CMD_SHELL,
+		.example = "echo secret >password; pando user add -f password ida; "
+			   "echo 'addauth digest ida:secret' | pando shell" },
 	{ 0 },
 };
 

@@ -15,7 +15,7 @@
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/lib/four.h"
 
-enum { OPT_KEY_FILE = OPT_LONG, OPT_HEAD, OPT_FIRST, OPT_STREAM };
+enum { OPT_KEY_FILE = OPT_OWN, OPT_HEAD, OPT_FIRST, OPT_STREAM };
 enum { FINDINGS_SHOWN = 100, READ_BYTES = 64 << 10 };
 
 /* ---- audit head ---- */
@@ -273,9 +273,10 @@ static const struct opt verify_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "audit head", "", "print the head of each server's audit log, to keep elsewhere", NULL,
-		head, CMD_OFFLINE | CMD_READS },
+		head, CMD_OFFLINE | CMD_READS | CMD_VARIES, .example = "pando audit head" },
 	{ "audit verify", "FILE...", "check an audit log's directory or files for tampering",
-		verify_opts, verify, CMD_OFFLINE | CMD_READS },
+		verify_opts, verify, CMD_OFFLINE | CMD_READS | CMD_LOCAL,
+		.example = "pando audit verify --help" },
 	{ 0 },
 };
 

@@ -25,13 +25,18 @@ static const struct opt check_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "cert init", "DIR", "create a certificate authority", init_opts, cert_init,
-		CMD_OFFLINE | CMD_NO_SHELL },
+		CMD_OFFLINE | CMD_NO_SHELL | CMD_LOCAL, .example = "pando cert init ca1" },
 	{ "cert issue", "DIR NAME", "issue a certificate to a client or a member", issue_opts,
-		cert_issue, CMD_OFFLINE | CMD_NO_SHELL },
+		cert_issue, CMD_OFFLINE | CMD_NO_SHELL | CMD_LOCAL,
+		.example = "pando cert init ca2; pando cert issue ca2 web" },
 	{ "cert revoke", "DIR NAME", "revoke a certificate and its key", NULL, cert_revoke,
-		CMD_OFFLINE | CMD_NO_SHELL },
+		CMD_OFFLINE | CMD_NO_SHELL | CMD_LOCAL,
+		.example =
+			"pando cert init ca3; pando cert issue ca3 web; pando cert revoke ca3 web" },
 	{ "cert check", "[FILE]", "say what is wrong with a certificate: expiry, name, chain, key",
-		check_opts, cert_check, CMD_OFFLINE | CMD_NO_SHELL },
+		check_opts, cert_check, CMD_OFFLINE | CMD_NO_SHELL | CMD_LOCAL,
+		.example = "pando cert init ca4; pando cert issue ca4 web; "
+			   "pando cert check ca4/web.crt" },
 	{ 0 },
 };
 

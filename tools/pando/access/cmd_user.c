@@ -18,14 +18,7 @@
 	"%s is the super user, whose password stays valid until you change "                       \
 	"DigestAuthenticationProvider.superDigest on every member; pando acl id prints its value"
 
-enum {
-	OPT_NO_PASSWORD = OPT_LONG,
-	OPT_KEEP_OLD,
-	OPT_DROP_OLD,
-	OPT_GENERATION,
-	OPT_FORCE,
-	OPT_WAIT
-};
+enum { OPT_NO_PASSWORD = OPT_OWN, OPT_KEEP_OLD, OPT_DROP_OLD, OPT_GENERATION, OPT_FORCE, OPT_WAIT };
 enum { TOKEN_BYTES_MIN = 20, GENERATION_MAX = 1000000 };
 
 /* A change of the account that the first argument names. */
@@ -632,30 +625,48 @@ static const struct opt import_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "team add", "NAME [PREFIX]", "add an account that owns a prefix; print its password",
-		team_opts, team_add, 0 },
+		team_opts, team_add, CMD_WRITES, .example = "pando team add added" },
 	{ "team list", "", "print the teams and the paths that they own", NULL, team_list,
-		CMD_READS },
+		CMD_READS, .example = "pando team list" },
 	{ "team delete", "NAME", "delete a team's account and role, but not its data", NULL,
-		team_delete, 0 },
+		team_delete, CMD_WRITES,
+		.example = "pando team add former; pando team delete former" },
 	{ "admin add", "ID", "make an account or a certificate an administrator", NULL, admin_add,
-		0 },
-	{ "admin list", "", "print the administrators", NULL, admin_list, CMD_READS },
-	{ "admin remove", "ID", "take an administrator's rights away", NULL, admin_remove, 0 },
+		CMD_WRITES, .example = "pando user add -g boss; pando admin add boss" },
+	{ "admin list", "", "print the administrators", NULL, admin_list, CMD_READS,
+		.example = "pando admin list" },
+	{ "admin remove", "ID", "take an administrator's rights away", NULL, admin_remove,
+		CMD_WRITES,
+		.example = "pando user add -g retired; pando admin add retired; "
+			   "pando admin remove retired" },
 	{ "user list", "", "print the accounts and their tokens' labels", NULL, user_list,
-		CMD_READS },
-	{ "user add", "NAME", "add an account, and print its identity", add_opts, user_add, 0 },
-	{ "user passwd", "NAME", "change an account's password", passwd_opts, user_passwd, 0 },
-	{ "user delete", "NAME", "delete an account, and end its sessions", NULL, user_delete, 0 },
-	{ "user map", "NAME ID", "give an account a digest identity", NULL, user_map, 0 },
-	{ "user unmap", "NAME ID", "take a digest identity from an account", NULL, user_unmap, 0 },
+		CMD_READS, .example = "pando user list" },
+	{ "user add", "NAME", "add an account, and print its identity", add_opts, user_add,
+		CMD_WRITES, .example = "pando user add -g amy" },
+	{ "user passwd", "NAME", "change an account's password", passwd_opts, user_passwd,
+		CMD_WRITES, .example = "pando user add -g ben; pando user passwd -g ben" },
+	{ "user delete", "NAME", "delete an account, and end its sessions", NULL, user_delete,
+		CMD_WRITES, .example = "pando user add -g cat; pando user delete cat" },
+	{ "user map", "NAME ID", "give an account a digest identity", NULL, user_map, CMD_WRITES,
+		.example = "pando user add -g dan; "
+			   "pando user map dan digest:dan:V28q/NynI4JI3Rk54h0r8O5kMug=" },
+	{ "user unmap", "NAME ID", "take a digest identity from an account", NULL, user_unmap,
+		CMD_WRITES,
+		.example = "pando user add -g eve; "
+			   "pando user map eve digest:eve:V28q/NynI4JI3Rk54h0r8O5kMug=; "
+			   "pando user unmap eve digest:eve:V28q/NynI4JI3Rk54h0r8O5kMug=" },
 	{ "user mode", "[MODE]", "print the mode, or set it: optional or required", NULL, user_mode,
-		0 },
+		CMD_WRITES, .example = "pando user mode" },
 	{ "token new", "NAME LABEL", "make a token for an account, and print it", NULL, token_new,
-		0 },
+		CMD_WRITES, .example = "pando user add -g fay; pando token new fay ci" },
 	{ "token import", "NAME LABEL", "give an account an existing token", import_opts,
-		token_import, 0 },
+		token_import, CMD_WRITES,
+		.example = "pando user add -g gus; echo 0123456789abcdefghijklm >token; "
+			   "pando token import gus ci <token" },
 	{ "token revoke", "NAME LABEL", "revoke a token, and end its sessions", NULL, token_revoke,
-		0 },
+		CMD_WRITES,
+		.example =
+			"pando user add -g hal; pando token new hal ci; pando token revoke hal ci" },
 	{ 0 },
 };
 

@@ -12,7 +12,7 @@
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/tree/transfer.h"
 
-enum { OPT_CHECK = OPT_LONG, OPT_KEY_FILE, OPT_ALLOW_EXPANSION };
+enum { OPT_CHECK = OPT_OWN, OPT_KEY_FILE, OPT_ALLOW_EXPANSION };
 enum { ATTEMPTS = 3 }; /* a backup belongs to one connection, and starts over on the next */
 enum { START_OVER = -1 };
 
@@ -252,7 +252,7 @@ static const struct opt backup_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "backup", "FILE", "save a consistent backup of the whole ensemble, or verify one",
-		backup_opts, backup, CMD_OFFLINE },
+		backup_opts, backup, CMD_OFFLINE | CMD_VARIES, .example = "pando backup whole" },
 	{ 0 },
 };
 

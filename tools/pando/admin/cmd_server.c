@@ -237,7 +237,7 @@ static void session_row(struct out *o, const char *server, const struct cons_lin
 	}
 }
 
-enum { OPT_END = OPT_LONG, OPT_NOW };
+enum { OPT_END = OPT_OWN, OPT_NOW };
 
 static int sessions(struct app *a, const struct call *c)
 {
@@ -469,16 +469,23 @@ static const struct opt ephemerals_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "status", "", "check the health of each server and of the ensemble", status_opts, status,
-		CMD_OFFLINE | CMD_READS },
+		CMD_OFFLINE | CMD_READS | CMD_VARIES,
+		.example = "pando status || [ $? = 11 ]" },
 	{ "doctor", "", "look for slow disks, skewed clocks, unsafe settings and more", doctor_opts,
-		doctor, CMD_OFFLINE | CMD_READS },
+		doctor, CMD_OFFLINE | CMD_READS | CMD_VARIES,
+		.example = "pando doctor || [ $? = 11 ]" },
 	{ "top", "", "live view of servers, request rates and the busiest clients", top_opts, top,
-		CMD_OFFLINE },
+		CMD_OFFLINE | CMD_VARIES,
+		.example = "pando top -n 1 -d 100ms" },
 	{ "sessions", "", "list connected sessions, or end one", sessions_opts, sessions,
-		CMD_OFFLINE | CMD_READS },
-	{ "members", "", "show or change the ensemble's membership", members_opts, members, CMD_READS },
+		CMD_OFFLINE | CMD_READS | CMD_VARIES,
+		.example = "pando sessions" },
+	{ "members", "", "show or change the ensemble's membership", members_opts, members,
+		CMD_READS,
+		.example = "pando members" },
 	{ "ephemerals", "[PATH]", "list ephemeral nodes and the sessions that own them",
-		ephemerals_opts, ephemerals, CMD_READS },
+		ephemerals_opts, ephemerals, CMD_READS,
+		.example = "pando ephemerals /demo" },
 	{ 0 },
 };
 

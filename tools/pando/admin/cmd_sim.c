@@ -8,7 +8,7 @@
 #include "tools/pando/cli/groups.h"
 
 enum {
-	OPT_SEED = OPT_LONG,
+	OPT_SEED = OPT_OWN,
 	OPT_COUNT,
 	OPT_SECONDS,
 	OPT_MINUTES,
@@ -79,7 +79,8 @@ static int sim(struct app *a, const struct call *c)
 
 static const struct cmd cmds[] = {
 	{ "sim", "", "run the deterministic fault-injection simulator", sim_opts, sim,
-		CMD_OFFLINE | CMD_NO_SHELL },
+		CMD_OFFLINE | CMD_NO_SHELL | CMD_LOCAL,
+		.example = "pando sim --help" },
 	{ 0 },
 };
 

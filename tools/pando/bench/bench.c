@@ -51,7 +51,7 @@ struct mode {
 /* ---- Options ---- */
 
 enum {
-	OPT_CONNECTIONS = OPT_LONG,
+	OPT_CONNECTIONS = OPT_OWN,
 	OPT_IN_FLIGHT,
 	OPT_SIZE,
 	OPT_SECONDS,
@@ -108,7 +108,7 @@ static double number(const struct call *c, int id, double otherwise, double low,
 	double v = strtod(text, &end);
 	if (end == text || *end != 0 || !(v >= low && v <= high)) {
 		fprintf(stderr, "pando bench: --%s %s: expected a number from %.0f to %.0f\n",
-			bench_opts[id - OPT_LONG].name, text, low, high);
+			bench_opts[id - OPT_OWN].name, text, low, high);
 		exit(USAGE);
 	}
 	return v;
@@ -689,7 +689,8 @@ static int bench(struct app *a, const struct call *c)
 static const struct cmd cmds[] = {
 	{ "bench", "LOAD",
 		"benchmark: get, set, mixed, create, fill, sessions, idle, reconnect, watch, lock, probe",
-		bench_opts, bench, CMD_OFFLINE | CMD_NO_SHELL },
+		bench_opts, bench, CMD_OFFLINE | CMD_NO_SHELL | CMD_VARIES,
+		.example = "pando bench get --root /demo --connections 1 --nodes 2 --count 10 --warmup 0" },
 	{ 0 },
 };
 

@@ -55,11 +55,16 @@ static int table(struct app *a, const struct call *c)
 
 static const struct cmd cmds[] = {
 	{ "help", "[COMMAND [WORD]]", "list a group's commands, or a command's options", NULL,
-		help, CMD_OFFLINE | CMD_READS },
-	{ "version", "", "print the version", NULL, version, CMD_OFFLINE | CMD_READS },
-	{ "complete", "[-- WORD...]", NULL, NULL, complete_words, CMD_OFFLINE },
-	{ "complete-line", "", NULL, NULL, complete_line, CMD_OFFLINE },
-	{ "command-table", "", NULL, NULL, table, CMD_OFFLINE },
+		help, CMD_OFFLINE | CMD_READS | CMD_LOCAL,
+		.example = "pando help ls" },
+	{ "version", "", "print the version", NULL, version, CMD_OFFLINE | CMD_READS | CMD_LOCAL,
+		.example = "pando version" },
+	{ "complete", "[-- WORD...]", NULL, NULL, complete_words, CMD_OFFLINE,
+		.example = NULL },
+	{ "complete-line", "", NULL, NULL, complete_line, CMD_OFFLINE,
+		.example = NULL },
+	{ "command-table", "", NULL, NULL, table, CMD_OFFLINE,
+		.example = NULL },
 	{ 0 },
 };
 

@@ -87,7 +87,7 @@ static void resolve_paths(struct call *c, const char *cwd)
 int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 {
 	int r = call_parse(c, words, n);
-	if (r == 0 && (cwd != NULL || strcmp(c->cmd->name, "cd") == 0))
+	if (r == 0 && (cwd != NULL || c->cmd->flags & CMD_RELATIVE))
 		resolve_paths(c, cwd != NULL ? cwd : "/");
 	for (int i = 0; r == 0 && i < c->n; i++) {
 		char *path = c->args[i];
@@ -98,9 +98,9 @@ int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 				"%.200s: paths must begin with /, and only the first argument can be an id, "
 				"as `history` lists them", path);
 			r = -1;
-		} else if (*path != '/' && strcmp(c->cmd->name, "restore") == 0) {
+		} else if (*path != '/' && c->cmd->path_advice != NULL) {
 			snprintf(c->error, sizeof c->error,
-				"%.200s: paths must begin with /; " RESTORE_FILE_ADVICE, path);
+				"%.200s: paths must begin with /; %s", path, c->cmd->path_advice);
 			r = -1;
 		} else if (*path != '/') {
 			snprintf(c->error, sizeof c->error,

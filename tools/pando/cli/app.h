@@ -62,8 +62,6 @@ struct app {
 	struct waiter *waiters; /* watches that the shell keeps */
 };
 
-#define RESTORE_FILE_ADVICE "to restore a backup's file, use `pandod --restore FILE`"
-
 /* call_parse, and paths are made as servers take them: without a slash at the end, and absolute. Relative ones
  * begin at cwd, or are errors if that is NULL. 0, or -1 with c->error set. */
 int app_parse(struct call *c, const char *cwd, char *const *words, int n);

@@ -1,5 +1,6 @@
 /* Command lines, from the tables of commands. */
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
@@ -197,8 +198,8 @@ static int long_option(struct call *c, struct source *s, const char *word, bool 
 static int letters(struct call *c, struct source *s, const char *word, bool globals_only)
 {
 	for (const char *p = word + 1; *p != 0; p++) {
-		/* As in du(1)'s -sh. Sizes always have units, and -h alone is the help. */
-		if (*p == 'h' && word[2] != 0 && !globals_only && strcmp(c->cmd->name, "du") == 0)
+		/* As in du(1)'s -sh. Alone, -h is the help. */
+		if (*p == 'h' && word[2] != 0 && !globals_only && c->cmd->flags & CMD_SIZES)
 			continue;
 		const struct opt *o = globals_only ? find_opt(cmd_globals, NULL, 0, *p)
 						   : find_own(c->cmd, NULL, 0, *p);
@@ -341,10 +342,8 @@ static int check_arity(struct call *c)
 		return wrong(c, "%s; usage: %s %s",
 			c->n == 0 ? "missing argument" : "too few arguments", c->cmd->name,
 			c->cmd->args);
-	if (c->n == 2 && strcmp(c->cmd->name, "diff") == 0)
-		return wrong(c,
-			"it compares one path at two times: `diff --from POINT PATH`; for two nodes, "
-			"run in bash: diff <(pando get A) <(pando get B)");
+	if (c->n == max + 1 && c->cmd->surplus_advice != NULL)
+		return wrong(c, "%s", c->cmd->surplus_advice);
 	if (max >= 0 && c->n > max && c->rest == NULL && strstr(c->cmd->args, "--") != NULL)
 		return wrong(c,
 			"%.60s: unexpected argument (put -- before the command); usage: %s %s",
@@ -387,7 +386,7 @@ int call_parse(struct call *ret, char *const *words, int n)
 				ret->args[ret->n++] = s.words[s.at++];
 		} else if (!is_option(word)) {
 			ret->args[ret->n++] = word;
-		} else if (strcmp(ret->cmd->name, "shell") == 0 && zkcli_option(ret, &s, word)) {
+		} else if (ret->cmd->flags & CMD_ZKCLI && zkcli_option(ret, &s, word)) {
 			continue;
 		} else if (word[1] == '-') {
 			r = long_option(ret, &s, word, false);
@@ -452,6 +451,9 @@ static void table_options(struct out *o, const struct opt *opts)
 	js_key(o, "options");
 	js_open(o, '[');
 	for (const struct opt *p = opts; p != NULL && p->name != NULL; p++) {
+		/* call_value would find only the first of two options with one id. */
+		for (const struct opt *other = opts; opts != cmd_globals && other < p; other++)
+			ASSERT(other->id != p->id);
 		char letter[2] = { (char)(p->id < OPT_LONG ? p->id : 0), 0 };
 		js_open(o, '{');
 		js_put_str(o, "name", p->name);
@@ -459,6 +461,20 @@ static void table_options(struct out *o, const struct opt *opts)
 		js_put_str(o, "value", p->value);
 		js_close(o, '}');
 	}
+	js_close(o, ']');
+}
+
+static void table_traits(struct out *o, unsigned flags)
+{
+	static const struct {
+		unsigned flag;
+		const char *name;
+	} traits[] = { { CMD_LOCAL, "local" }, { CMD_WRITES, "writes" }, { CMD_VARIES, "varies" } };
+	js_key(o, "traits");
+	js_open(o, '[');
+	for (size_t i = 0; i < countof(traits); i++)
+		if (flags & traits[i].flag)
+			js_str(o, traits[i].name);
 	js_close(o, ']');
 }
 
@@ -477,6 +493,8 @@ void cmd_table(struct out *o)
 			js_put_str(o, "args", c->args);
 			js_put_str(o, "page", (*g)->page);
 			js_put_bool(o, "shellOnly", (c->flags & CMD_SHELL) != 0);
+			js_put_str(o, "example", c->example);
+			table_traits(o, c->flags);
 			table_options(o, c->opts);
 			js_close(o, '}');
 		}

@@ -1,12 +1,12 @@
 /* What a sub-command is, and how its command line is read.
  *
  * Everything that is known about a sub-command stands in one row of its group's table: name, arguments,
- * options, a line of help, the function. Command line, shell, help, completion and the test of the manual
- * pages all read that row. To add one:
+ * options, a line of help, the function, traits and an example. Command line, shell, help and completion read that
+ * row, and the tests do through `pando command-table`. To add one:
  *
  *   1. write `static int my_command(struct app *a, const struct call *c)` in the group's file; it returns
  *      an exit status (enum status), after a message by app_fail when that is not 0;
- *   2. give it a row in the group's table (a new group: a line in cmd_groups of main.c and in meson.build);
+ *   2. give it a row in the group's table (a new group: a line in groups.h, in main.c and in meson.build);
  *   3. describe it in the group's manual page, with an example: the tests run it. */
 #ifndef PANDO_CMD_H
 #define PANDO_CMD_H
@@ -40,28 +40,52 @@ enum status {
 
 /* One option. Options with a letter have it as their id. */
 struct opt {
-	int id;            /* a letter, or a number from OPT_LONG on */
+	int id;            /* a letter, or an OPT_ constant */
 	const char *name;  /* without its dashes */
 	const char *value; /* what its value is called; NULL: it has none */
 	const char *help;
 };
 
-enum { OPT_LONG = 256, OPTS_MAX = 32 };
+enum { OPTS_MAX = 32 };
+
+/* The ids of options without a letter. Those that several families of commands share stand here. A family's own are an
+ * enum that begins at OPT_OWN. */
+enum {
+	OPT_LONG = 256, /* any global one, since those are known by their rows */
+	OPT_AT,
+	OPT_FROM,
+	OPT_TO,
+	OPT_ENCRYPT,
+	OPT_DECRYPT,
+	OPT_PLAINTEXT,
+	OPT_FORCE_SET,
+	OPT_PLAIN_SOURCE,
+	OPT_SOURCE, /* plus the row of a global option: the same for the source of an import */
+	OPT_OWN = OPT_SOURCE + OPTS_MAX
+};
 #define POINT "ZXID|TIME" /* the value of an option that is a point in the history */
 
+/* A command's traits. */
 enum {
-	CMD_OFFLINE = 1,  /* needs no session; may open one itself */
-	CMD_SHELL = 2,    /* makes sense in the shell only */
-	CMD_NO_SHELL = 4, /* makes sense outside of it only */
-	CMD_HERE = 16,    /* without arguments it works on the shell's current node */
-	CMD_READS = 1024, /* at the prompt it takes wildcards, and a pipe or a redirection */
-	CMD_HOLDS = 32,   /* holds a lock, so its help names --session */
+	CMD_OFFLINE = 1 << 0,  /* needs no session; may open one itself */
+	CMD_LOCAL = 1 << 1,    /* and never does */
+	CMD_SHELL = 1 << 2,    /* makes sense in the shell only */
+	CMD_NO_SHELL = 1 << 3, /* makes sense outside of it only */
+	CMD_READS = 1 << 4,    /* at the prompt it takes wildcards, and a pipe or a redirection */
+	CMD_WRITES = 1 << 5,   /* may change the nodes of its users */
+	CMD_BULK = 1 << 6,     /* often many, so on a terminal it says how to undo that */
+	CMD_HOLDS = 1 << 7,    /* holds a lock, so its help names --session */
+	CMD_VARIES = 1 << 8,   /* what it reads depends on the moment, or on how long it runs */
+	CMD_SIZES = 1 << 9,    /* its sizes have units, so -h among other letters means nothing */
+	CMD_ZKCLI = 1 << 10,   /* zkCli's options may follow its name too */
+	CMD_HERE = 1 << 11,    /* without arguments it works on the shell's current node */
+	CMD_RELATIVE = 1 << 12, /* its path may be relative before the shell has a current node */
+	CMD_ID = 1 << 13, /* its first argument may be an id from `history` instead of a path */
+	CMD_SLASH = 1 << 14, /* a slash at the end of its path means something, and so stays */
 	/* Its paths may be spelled as etcd's and Consul's clients do (lib/keyspace/spelling.h), and then mean: */
-	CMD_KEY = 64,      /* a key, except with --recursive */
-	CMD_SUBTREE = 128, /* a directory if there is one, else a key */
-	CMD_PAST = 256,    /* also one that only the history knows, as with --at or --from */
-	CMD_ID = 512,      /* its first argument may be an id from `history` instead of a path */
-	CMD_SLASH = 8 /* a slash at the end of its path means something; else it is taken away */
+	CMD_KEY = 1 << 15,     /* a key, except with --recursive */
+	CMD_SUBTREE = 1 << 16, /* a directory if there is one, else a key */
+	CMD_PAST = 1 << 17     /* also one that only the history knows, as with --at or --from */
 };
 
 struct call;
@@ -75,6 +99,12 @@ struct cmd {
 	const struct opt *opts; /* ends with a row of zeros; NULL: none */
 	int (*run)(struct app *a, const struct call *c);
 	unsigned flags;
+	/* For sh, and NULL only without `help`. Its steps are separated by "; ". The last runs the command, and the
+	 * others begin with pando or echo. It succeeds once for a super user, in any order with the other examples, if
+	 * the node /demo/db was created after the zxid $START. */
+	const char *example;
+	/* What to say about one argument too many, and about a relative path. NULL: the usual words. */
+	const char *surplus_advice, *path_advice;
 };
 
 /* Another name: what people who know zkCli type. */

@@ -8,7 +8,8 @@ static int take_options(struct app *a, const struct call *c, struct source *s, b
 	const char **given = s->login.given;
 	*ret_any = false;
 	for (const struct opt *o = c->cmd->opts; o->name != NULL; o++) {
-		const char *value = o->id >= OPT_SOURCE ? call_value(c, o->id) : NULL;
+		bool is_source = o->id >= OPT_SOURCE && o->id < OPT_OWN;
+		const char *value = is_source ? call_value(c, o->id) : NULL;
 		if (value == NULL)
 			continue;
 		if (o->value != NULL && *value == '\0')

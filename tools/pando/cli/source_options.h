@@ -4,9 +4,6 @@
 
 #include "tools/pando/cli/login_options.h"
 
-/* An option's id is OPT_SOURCE plus the row of the global option that it stands in for. */
-enum { OPT_PLAIN_SOURCE = OPT_LONG + 99, OPT_SOURCE };
-
 struct source {
 	struct login login;
 	const char *auth; /* SCHEME:ID, or NULL */

@@ -15,7 +15,7 @@
 
 #define HEADING "# A key ring of pando; see pando-key(1). Keep it secret, and keep a copy.\n"
 
-enum { OPT_NAME = OPT_LONG, OPT_FROM_PATH };
+enum { OPT_NAME = OPT_OWN, OPT_FROM_PATH };
 
 /* --- the file --------------------------------------------------------------------------------- */
 
@@ -243,16 +243,25 @@ static const struct opt rebind_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "key new", "[FILE]", "create a key ring, or add a key to it", new_opts, key_new,
-		CMD_OFFLINE },
-	{ "key list", "[FILE]", "list a ring's keys", NULL, key_list, CMD_OFFLINE | CMD_READS },
+		CMD_OFFLINE | CMD_LOCAL, .example = "pando key new ring1" },
+	{ "key list", "[FILE]", "list a ring's keys", NULL, key_list,
+		CMD_OFFLINE | CMD_READS | CMD_LOCAL,
+		.example = "pando key new ring2; pando key list ring2" },
 	{ "key use", "NAME [FILE]", "make a key the one that encrypts", NULL, key_use,
-		CMD_OFFLINE },
+		CMD_OFFLINE | CMD_LOCAL,
+		.example = "pando key new ring3; pando key new --name next ring3; "
+			   "pando key use next ring3" },
 	{ "key remove", "NAME [FILE]", "move a key from a ring to FILE.retired", NULL, key_remove,
-		CMD_OFFLINE },
+		CMD_OFFLINE | CMD_LOCAL,
+		.example = "pando key new ring4; pando key new --name spare ring4; "
+			   "pando key remove spare ring4" },
 	{ "key rotate", "PATH", "encrypt a subtree's secrets again, and list the keys still needed",
-		rotate_opts, key_rotate, CMD_OFFLINE | CMD_SLASH },
+		rotate_opts, key_rotate, CMD_OFFLINE | CMD_SLASH | CMD_WRITES,
+		.example = "pando key new ring5; pando key rotate --keyring ring5 /demo" },
 	{ "key rebind", "PATH", "make secrets decrypt that were copied here from another path",
-		rebind_opts, key_rebind, CMD_OFFLINE | CMD_SLASH },
+		rebind_opts, key_rebind, CMD_OFFLINE | CMD_SLASH | CMD_WRITES,
+		.example =
+			"pando key new ring6; pando key rebind --keyring ring6 --from /old /demo" },
 	{ 0 },
 };
 

@@ -25,9 +25,23 @@
 #include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/secrets/secrets.h"
 
-enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, EDITS_MAX = 1000 };
-enum { OPT_KEEP = OPT_REPLACE + 1, OPT_MAX_AGE, OPT_ALWAYS, OPT_NEVER, OPT_SPRING_KEY, OPT_SPRING_SALT };
-enum { OPT_SPRING = OPT_SPRING_SALT + 1, OPT_SEARCH_PATHS, OPT_KEEP_CIPHER, OPT_ALL };
+enum {
+	OPT_ROOT = OPT_OWN,
+	OPT_WHO,
+	OPT_LAYER,
+	OPT_REPLACE,
+	OPT_KEEP,
+	OPT_MAX_AGE,
+	OPT_ALWAYS,
+	OPT_NEVER,
+	OPT_SPRING_KEY,
+	OPT_SPRING_SALT,
+	OPT_SPRING,
+	OPT_SEARCH_PATHS,
+	OPT_KEEP_CIPHER,
+	OPT_ALL,
+};
+enum { EDITS_MAX = 1000 };
 
 static const char *root_of(const struct call *c)
 {
@@ -880,29 +894,45 @@ static const struct opt prune_opts[] = {
 static const struct opt root_opts[] = { ROOT_OPT, { 0 } };
 
 static const struct cmd cmds[] = {
-	{ "config get", "KEY...", "print effective values", scope_opts, config_get, CMD_OFFLINE | CMD_READS },
+	{ "config get", "KEY...", "print effective values", scope_opts, config_get,
+		CMD_OFFLINE | CMD_READS,
+		.example = "pando config set application a=1; pando config get a" },
 	{ "config explain", "[KEY]", "show each layer's value and which one is effective",
-		scope_opts, config_explain, CMD_OFFLINE | CMD_READS },
+		scope_opts, config_explain, CMD_OFFLINE | CMD_READS,
+		.example = "pando config set application b=1; pando config explain b" },
 	{ "config render", "", "print all values as a file", render_opts, config_render,
-		CMD_OFFLINE | CMD_READS },
+		CMD_OFFLINE | CMD_READS,
+		.example = "pando config set application c=1; pando config render" },
 	{ "config watch", "[KEY]", "print values when they change", scope_opts, config_watch,
-		CMD_OFFLINE | CMD_READS },
+		CMD_OFFLINE | CMD_READS | CMD_VARIES,
+		.example = "timeout 0.3 pando config watch || [ $? = 124 ]" },
 	{ "config set", "LAYER KEY=VALUE...", "set keys in a layer atomically", set_opts,
-		config_set, CMD_OFFLINE },
+		config_set, CMD_OFFLINE | CMD_WRITES,
+		.example = "pando config set application d=1" },
 	{ "config unset", "LAYER KEY...", "remove keys from a layer", change_opts, config_unset,
-		CMD_OFFLINE },
+		CMD_OFFLINE | CMD_WRITES,
+		.example = "pando config set application e=1; pando config unset application e" },
 	{ "config import", "FILE", "set keys from a properties, JSON, YAML or env file",
-		import_opts, config_import, CMD_OFFLINE },
+		import_opts, config_import, CMD_OFFLINE | CMD_WRITES,
+		.example = "echo f=1 >application.properties; "
+			   "pando config import application.properties" },
 	{ "config history", "", "list changes with time, author and message", root_opts,
-		config_history, CMD_OFFLINE | CMD_READS },
+		config_history, CMD_OFFLINE | CMD_READS,
+		.example = "pando config set application g=1; pando config history" },
 	{ "config diff", "[FROM] [TO]", "compare two changes, or one with the current state",
-		root_opts, config_diff, CMD_OFFLINE | CMD_READS },
+		root_opts, config_diff, CMD_OFFLINE | CMD_READS,
+		.example = "pando config set application h=1; pando config diff" },
 	{ "config rollback", "NUMBER", "restore the state after an earlier change", rollback_opts,
-		config_rollback, CMD_OFFLINE },
+		config_rollback, CMD_OFFLINE | CMD_WRITES,
+		.example = "pando config set --root /demo/config application i=1; "
+			   "pando config set --root /demo/config application i=2; "
+			   "pando config rollback --root /demo/config 1" },
 	{ "config prune", "", "remove old changes from the history", prune_opts, config_prune,
-		CMD_OFFLINE },
+		CMD_OFFLINE | CMD_WRITES,
+		.example = "pando config set application j=1; pando config prune --keep 9" },
 	{ "config protect", "", "close the history to those who may not read its layers", root_opts,
-		config_protect, CMD_OFFLINE },
+		config_protect, CMD_OFFLINE | CMD_WRITES,
+		.example = "pando config set application k=1; pando config protect" },
 	{ 0 },
 };
 

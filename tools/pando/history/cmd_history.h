@@ -4,8 +4,10 @@
 
 #include "tools/pando/lib/history/history_query.h"
 
+#define RESTORE_FILE_ADVICE "to restore a backup's file, use `pandod --restore FILE`"
+
 enum {
-	OPT_SESSION = OPT_HISTORY_NEXT,
+	OPT_SESSION = OPT_OWN,
 	OPT_ATOMIC,
 	OPT_UNCHANGED_SINCE,
 	OPT_BY,

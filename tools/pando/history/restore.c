@@ -119,6 +119,8 @@ static void report(struct app *a, const struct past_restore *x, bool dry_run)
 	}
 	if (dry_run)
 		authors_show(o, &x->authors);
+	/* First, since asking a server flushes the output, and only a whole line can be wrapped. */
+	struct past_id_text id = dry_run ? (struct past_id_text){ 0 } : id_of(a, x);
 	if (x->options.by != NULL) {
 		out_str(o, dry_run ? "would undo " : "undid ");
 		out_name(o, x->options.by->text);
@@ -133,7 +135,7 @@ static void report(struct app *a, const struct past_restore *x, bool dry_run)
 		out_fmt(o, "to do exactly this, use --if-unchanged-since 0x%llx\n",
 			(unsigned long long)x->start_zxid);
 	else
-		out_fmt(o, "to undo it, use `pando undo %s`\n", id_of(a, x).text);
+		out_fmt(o, "to undo it, use `pando undo %s`\n", id.text);
 	layout_wrap(o, 2);
 }
 

@@ -295,12 +295,18 @@ static const struct opt import_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "keyspace list", "", "list the keyspaces of etcd's and Consul's APIs", NULL, list,
-		CMD_READS },
-	{ "keyspace create", "PATH", "create an empty keyspace", create_opts, create, 0 },
+		CMD_READS, .example = "pando keyspace list" },
+	{ "keyspace create", "PATH", "create an empty keyspace", create_opts, create, CMD_WRITES,
+		.example = "pando keyspace create /created" },
 	{ "keyspace close", "PATH", "give all of a keyspace an ACL that keeps strangers out",
-		close_opts, close_, 0 },
+		close_opts, close_, CMD_WRITES | CMD_BULK,
+		.example = "pando keyspace create /closed; "
+			   "pando keyspace close /closed --acl role:any:cdrwa" },
 	{ "keyspace import", "PATH FILE", "load the keys that etcdctl has exported", import_opts,
-		import, 0 },
+		import, CMD_WRITES | CMD_BULK,
+		.example = "pando keyspace create /imported; "
+			   "echo '{\"header\":{\"revision\":1}}' >keys; "
+			   "pando keyspace import /imported keys" },
 	{ 0 },
 };
 

@@ -4,7 +4,7 @@
 
 #include "tools/pando/cli/app.h"
 
-enum { OPT_KEEP_LEASED = OPT_LONG, OPT_MIN_REVISION, OPT_IMPORT_NEXT };
+enum { OPT_KEEP_LEASED = OPT_OWN, OPT_MIN_REVISION, OPT_IMPORT_NEXT };
 
 [[nodiscard]] int keyspace_import(struct app *a, const struct call *c);
 

@@ -62,8 +62,8 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 						c->global[CMD_GLOBAL_LINEARIZABLE] != NULL);
 			if (r == OK)
 				r = spelling_resolve(a, c) ?: c->cmd->run(a, c);
-			if (r == OK)
-				record_show_id(a, c->cmd->name);
+			if (r == OK && c->cmd->flags & CMD_BULK)
+				record_show_id(a);
 			if (r == NOT_ALLOWED)
 				explain_denial(a, c);
 			app_close_lanes(&a->main); /* the shell goes on without them */

@@ -18,7 +18,7 @@
 #include "tools/pando/locks/queue_work.h"
 #include "tools/pando/locks/release.h"
 
-enum { OPT_PRIORITY = OPT_LONG, OPT_DELAY, OPT_ID, OPT_ADDRESS, OPT_PAYLOAD, OPT_TLS_PORT, OPT_REQUEUE };
+enum { OPT_PRIORITY = OPT_OWN, OPT_DELAY, OPT_ID, OPT_ADDRESS, OPT_PAYLOAD, OPT_TLS_PORT, OPT_REQUEUE };
 
 /* Milliseconds of an option that is a time, or what *ret_ms was; false after a message. */
 static bool time_of(struct app *a, const struct call *c, int option, int *ret_ms)
@@ -502,22 +502,32 @@ static const struct opt register_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "barrier set", "PATH", "block clients that wait on PATH", NULL, barrier_set,
-		CMD_OFFLINE },
+		CMD_OFFLINE | CMD_WRITES,
+		.example = "pando barrier set /demo/closed" },
 	{ "barrier lift", "PATH", "release the clients that wait on PATH", NULL, barrier_lift,
-		CMD_OFFLINE },
+		CMD_OFFLINE | CMD_WRITES,
+		.example = "pando barrier set /demo/lifted; pando barrier lift /demo/lifted" },
 	{ "barrier wait", "PATH", "wait until the barrier is lifted", wait_opts, barrier_wait,
-		CMD_OFFLINE },
+		CMD_OFFLINE,
+		.example = "pando barrier wait /demo/open" },
 	{ "barrier join", "PATH N [-- COMMAND...]",
 		"double barrier: start when N have joined, exit when all are done", join_opts,
-		barrier_join, 0 },
-	{ "queue put", "PATH TEXT...", "add items to a queue", put_opts, queue_put, CMD_OFFLINE },
+		barrier_join, CMD_WRITES,
+		.example = "pando barrier join /demo/round 1 -- true" },
+	{ "queue put", "PATH TEXT...", "add items to a queue", put_opts, queue_put,
+		CMD_OFFLINE | CMD_WRITES,
+		.example = "pando queue put /demo/inbox one" },
 	{ "queue take", "PATH [-- COMMAND...]", "take items, or run a command on each", take_opts,
-		queue_take, 0 },
+		queue_take, CMD_WRITES,
+		.example = "pando queue put /demo/jobs one; pando queue take /demo/jobs" },
 	{ "service register", "PATH NAME PORT [-- COMMAND...]",
 		"register a service instance while this command runs", register_opts,
-		service_register, 0 },
+		service_register, CMD_WRITES,
+		.example = "pando service register /demo/services web 80 -- true" },
 	{ "service list", "PATH [NAME]", "list service instances", NULL, service_list,
-		CMD_OFFLINE | CMD_READS },
+		CMD_OFFLINE | CMD_READS,
+		.example = "pando service register /demo/listed web 80 -- true; "
+			   "pando service list /demo/listed" },
 	{ 0 },
 };
 

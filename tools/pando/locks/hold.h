@@ -11,7 +11,7 @@
 /* A command that calls hold_run has these options, -w, -q, -v and -E. Only a lock has --once-within, and a semaphore
  * has --slot instead of --kazoo and --curator. */
 enum {
-	OPT_GRACE = OPT_LONG,
+	OPT_GRACE = OPT_OWN,
 	OPT_ID,
 	OPT_KAZOO,
 	OPT_CURATOR,

@@ -1,5 +1,6 @@
 /* pando setup: its options, and what it tells the administrator to do next. */
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_backup_key.h"
 #include "tools/pando/lib/setup/setup_ca.h"
@@ -11,7 +12,7 @@
 
 /* Those from OPT_PULL on cannot be combined. */
 enum {
-	OPT_ETCD = OPT_LONG,
+	OPT_ETCD = OPT_OWN,
 	OPT_CONSUL,
 	OPT_OBSERVERS,
 	OPT_LIFETIME,
@@ -104,12 +105,14 @@ static void print_text(struct out *o, const struct setup_dir *dir)
 			dir->path);
 	else
 		out_fmt(o, "Install the changes:\n  %s/install\n", dir->path);
-	if (dir->is_new)
-		out_fmt(o,
-			"Then start the new ensemble:\n  %s/bootstrap\n  . %s/admin.env\n"
-			"  pando doctor\n"
-			"Keep a copy of %s: it has the keys of the CA, the super user and the backups.\n",
-			dir->path, dir->path, dir->path);
+	if (!dir->is_new)
+		return;
+	out_fmt(o,
+		"Then start the new ensemble:\n  %s/bootstrap\n  . %s/admin.env\n"
+		"  pando doctor\n"
+		"Keep a copy of %s: it has the keys of the CA, the super user and the backups.\n",
+		dir->path, dir->path, dir->path);
+	layout_wrap(o, 0);
 }
 
 /* The key is made only here, so that a lost one is never replaced by mistake. */
@@ -255,13 +258,15 @@ static const struct opt opts[] = {
 static const struct cmd cmds[] = {
 	{ "setup", "DIR [HOST...]",
 		"write the settings and keys of a secure ensemble, or add hosts", opts, setup,
-		CMD_OFFLINE | CMD_NO_SHELL },
-	{ "setup-act", "", NULL, NULL, script_act, CMD_OFFLINE | CMD_NO_SHELL },
-	{ "setup-renew", "DIR FILE", NULL, NULL, script_renew, CMD_OFFLINE | CMD_NO_SHELL },
-	{ "setup-look", "", NULL, NULL, script_look, CMD_OFFLINE | CMD_NO_SHELL },
-	{ "setup-plan", "", NULL, NULL, script_plan, CMD_OFFLINE | CMD_NO_SHELL },
+		CMD_OFFLINE | CMD_NO_SHELL | CMD_LOCAL,
+		.example = "pando setup ensemble 127.0.0.1 127.0.0.2 127.0.0.3" },
+	{ "setup-act", "", NULL, NULL, script_act, CMD_OFFLINE | CMD_NO_SHELL, .example = NULL },
+	{ "setup-renew", "DIR FILE", NULL, NULL, script_renew, CMD_OFFLINE | CMD_NO_SHELL,
+		.example = NULL },
+	{ "setup-look", "", NULL, NULL, script_look, CMD_OFFLINE | CMD_NO_SHELL, .example = NULL },
+	{ "setup-plan", "", NULL, NULL, script_plan, CMD_OFFLINE | CMD_NO_SHELL, .example = NULL },
 	{ "setup-relay", "TRANSPORT -- COMMAND...", NULL, NULL, script_relay,
-		CMD_OFFLINE | CMD_NO_SHELL },
+		CMD_OFFLINE | CMD_NO_SHELL, .example = NULL },
 	{ 0 },
 };
 

@@ -25,7 +25,7 @@
 #include "tools/pando/shell/pipeline.h"
 #include "tools/pando/shell/wildcards.h"
 
-enum { OPT_ZKCLI = OPT_LONG };
+enum { OPT_ZKCLI = OPT_OWN };
 
 /* ---- The prompt ---- */
 
@@ -625,24 +625,35 @@ static const struct opt add_watch_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "shell", "[FILE]", "run commands in one session, interactively or from a script",
-		shell_opts, shell, CMD_OFFLINE | CMD_NO_SHELL },
+		shell_opts, shell, CMD_OFFLINE | CMD_NO_SHELL | CMD_WRITES | CMD_ZKCLI,
+		.example = "echo 'set /demo/db shell' >script; pando shell script" },
 	{ "cd", "[PATH]", "change the node at which relative paths begin", NULL, cd,
-		CMD_SHELL | CMD_SUBTREE },
+		CMD_SHELL | CMD_SUBTREE | CMD_RELATIVE,
+		.example = "echo 'cd /demo' | pando shell" },
 	{ "pwd", "", "print that node's path", NULL, cwd_print,
-		CMD_SHELL | CMD_OFFLINE | CMD_READS },
+		CMD_SHELL | CMD_OFFLINE | CMD_READS,
+		.example = "echo 'pwd' | pando shell" },
 	{ "addwatch", "PATH", "set a persistent watch", add_watch_opts, add_watch,
-		CMD_SHELL | CMD_SUBTREE },
+		CMD_SHELL | CMD_SUBTREE,
+		.example = "echo 'addwatch /demo' | pando shell" },
 	{ "removewatches", "PATH", "remove this shell's watches on a path", remove_watches_opts,
-		remove_watches, CMD_SHELL | CMD_OFFLINE },
+		remove_watches, CMD_SHELL | CMD_OFFLINE,
+		.example = "printf 'addwatch /demo\\nremovewatches /demo\\n' | pando shell" },
 	{ "printwatches", "[on|off]", "turn the printing of watch events on or off", NULL,
-		print_watches, CMD_SHELL | CMD_OFFLINE },
+		print_watches, CMD_SHELL | CMD_OFFLINE,
+		.example = "echo 'printwatches off' | pando shell" },
 	{ "connect", "[SERVERS]", "open a new session, optionally with other servers", NULL,
-		connect_, CMD_SHELL | CMD_OFFLINE },
+		connect_, CMD_SHELL | CMD_OFFLINE,
+		.example = "echo 'connect' | pando shell" },
 	{ "close", "", "close the session; the next command opens a new one", NULL, close_,
-		CMD_SHELL | CMD_OFFLINE },
-	{ "clear", "", "clear the screen (Ctrl-L)", NULL, clear, CMD_SHELL | CMD_OFFLINE },
-	{ "redo", "N", "run a line of the history again", NULL, redo, CMD_SHELL | CMD_OFFLINE },
-	{ "quit", "", "exit the shell (Ctrl-D)", NULL, quit, CMD_SHELL | CMD_OFFLINE },
+		CMD_SHELL | CMD_OFFLINE,
+		.example = "echo 'close' | pando shell" },
+	{ "clear", "", "clear the screen (Ctrl-L)", NULL, clear, CMD_SHELL | CMD_OFFLINE,
+		.example = "echo 'clear' | pando shell" },
+	{ "redo", "N", "run a line of the history again", NULL, redo, CMD_SHELL | CMD_OFFLINE,
+		.example = "echo 'redo --help' | pando shell" },
+	{ "quit", "", "exit the shell (Ctrl-D)", NULL, quit, CMD_SHELL | CMD_OFFLINE,
+		.example = "echo 'quit' | pando shell" },
 	{ 0 },
 };
 

@@ -20,7 +20,7 @@
 #include "tools/pando/tree/new_parents.h"
 #include "tools/pando/tree/snapshot.h"
 
-enum { OPT_PARTIAL = OPT_LONG, OPT_ALLOW_CHANGES = OPT_LONG + 50 };
+enum { OPT_PARTIAL = OPT_OWN, OPT_ALLOW_CHANGES };
 
 /* ---- dump ---- */
 
@@ -455,8 +455,10 @@ static const struct opt load_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "dump", "[PATH]", "print a subtree as JSON Lines, for load", dump_opts, dump,
-		CMD_HERE | CMD_SUBTREE | CMD_READS },
-	{ "load", "[FILE]", "create the nodes in a dump", load_opts, load, 0 },
+		CMD_HERE | CMD_SUBTREE | CMD_READS,
+		.example = "pando dump /demo/db" },
+	{ "load", "[FILE]", "create the nodes in a dump", load_opts, load, CMD_WRITES | CMD_BULK,
+		.example = "pando dump /demo/db >db.dump; pando load --replace db.dump" },
 	{ 0 },
 };
 

@@ -22,7 +22,7 @@
 #include "tools/pando/tree/new_parents.h"
 #include "tools/pando/tree/surplus.h"
 
-enum { OPT_RESCAN = OPT_LONG, OPT_FINAL };
+enum { OPT_RESCAN = OPT_OWN, OPT_FINAL };
 
 /* An import that does not follow. */
 struct import {
@@ -410,7 +410,9 @@ static const struct opt import_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "import", "FROM [PATH]", "copy a subtree from other servers and verify it", import_opts,
-		import, CMD_SLASH },
+		import, CMD_SLASH | CMD_WRITES | CMD_BULK,
+		.example = "pando put /demo/far/demo/near v; "
+			   "pando import $PANDO_SERVERS/demo/far /demo/near" },
 	{ 0 },
 };
 

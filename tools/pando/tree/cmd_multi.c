@@ -344,7 +344,8 @@ static int multi(struct app *a, const struct call *c)
 
 static const struct cmd cmds[] = {
 	{ "multi", "[FILE]", "apply the operations in a file or on standard input atomically", NULL,
-		multi, 0 },
+		multi, CMD_WRITES | CMD_BULK,
+		.example = "echo 'set /demo/db multi' >operations; pando multi operations" },
 	{ 0 },
 };
 

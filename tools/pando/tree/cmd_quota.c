@@ -414,9 +414,15 @@ static const struct opt delete_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "quota get", "[PATH]", "print a subtree's usage and limits; without PATH, all quotas",
-		NULL, quota_get, CMD_SUBTREE | CMD_READS },
-	{ "quota set", "PATH", "set a subtree's quota", set_opts, quota_set, CMD_SUBTREE },
-	{ "quota delete", "PATH", "remove a subtree's quota", delete_opts, quota_delete, CMD_SUBTREE },
+		NULL, quota_get, CMD_SUBTREE | CMD_READS,
+		.example = "pando quota get" },
+	{ "quota set", "PATH", "set a subtree's quota", set_opts, quota_set,
+		CMD_SUBTREE | CMD_WRITES,
+		.example = "pando put /demo/limited v; pando quota set -N 999 /demo/limited" },
+	{ "quota delete", "PATH", "remove a subtree's quota", delete_opts, quota_delete,
+		CMD_SUBTREE | CMD_WRITES,
+		.example = "pando put /demo/free v; pando quota set -N 999 /demo/free; "
+			   "pando quota delete /demo/free" },
 	{ 0 },
 };
 

@@ -145,7 +145,8 @@ static const struct opt watch_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "watch", "PATH... [-- COMMAND...]", "print every change, or run a command for each",
-		watch_opts, watch, CMD_SUBTREE | CMD_READS },
+		watch_opts, watch, CMD_SUBTREE | CMD_READS | CMD_VARIES,
+		.example = "pando watch -r -n 1 --from $START /demo" },
 	{ 0 },
 };
 

@@ -22,7 +22,7 @@
 #include "tools/pando/tree/quota.h"
 
 enum {
-	OPT_SPLIT = OPT_LONG,
+	OPT_SPLIT = OPT_OWN,
 	OPT_RESUME,
 	STEP_BYTES = 120, /* besides paths, data and ACL; also covers the reply */
 	HELD_BYTES_MAX = 1 << 30,

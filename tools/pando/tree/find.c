@@ -12,7 +12,7 @@
 #include "tools/pando/lib/tree/walk_auto.h"
 #include "tools/pando/tree/ls.h"
 
-enum { OPT_NAME = OPT_LONG, OPT_VALUE, OPT_NEWER, OPT_OLDER, OPT_LARGER, OPT_SMALLER, OPT_OWNER };
+enum { OPT_NAME = OPT_OWN, OPT_VALUE, OPT_NEWER, OPT_OLDER, OPT_LARGER, OPT_SMALLER, OPT_OWNER };
 
 const struct opt find_opts[] = {
 	{ OPT_NAME, "name", "PATTERN", "its name matches, with the wildcards * ? and [...]" },

@@ -14,7 +14,7 @@
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/watching.h"
 
-enum { OPT_DATA = OPT_LONG, OPT_LIMIT, OPT_AFTER, OPT_PREFIX, OPT_BY_SEQUENCE, OPT_REVERSE };
+enum { OPT_DATA = OPT_OWN, OPT_LIMIT, OPT_AFTER, OPT_PREFIX, OPT_BY_SEQUENCE, OPT_REVERSE };
 enum { READS_IN_FLIGHT = 256 }; /* to a server whose pages have only names */
 
 const struct opt ls_opts[] = {

@@ -4,7 +4,7 @@
 
 #include "tools/pando/lib/history/history_query.h"
 
-enum { OPT_COALESCE = OPT_HISTORY_NEXT };
+enum { OPT_COALESCE = OPT_OWN };
 
 /* watch --from; ends after `count` changes. */
 [[nodiscard]] int watch_history(struct app *a, const struct call *c, int64_t count);

@@ -9,8 +9,6 @@
 #include "pando/history.h"
 #include "tools/pando/cli/app.h"
 
-enum { OPT_AT = OPT_LONG + 100, OPT_FROM, OPT_TO, OPT_HISTORY_NEXT };
-
 /* The server's current zxid and time. The zxid includes every write acknowledged so far. */
 struct history_clock {
 	int64_t zxid, time_ms;

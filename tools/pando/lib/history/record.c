@@ -1,7 +1,5 @@
 #include "tools/pando/lib/history/record.h"
 
-#include <stdcountof.h>
-
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/ask_auto.h"
@@ -103,22 +101,12 @@ size_t record_find_id(struct app *a, const char *path, int64_t after_zxid, struc
 	return count;
 }
 
-static bool writes_in_bulk(const char *verb)
-{
-	static const char *const verbs[] = { "delete", "mv", "multi", "acl set", "load", "import",
-		"keyspace import", "keyspace close" };
-	for (size_t i = 0; i < countof(verbs); i++)
-		if (strcmp(verb, verbs[i]) == 0)
-			return true;
-	return false;
-}
-
-void record_show_id(struct app *a, const char *verb)
+void record_show_id(struct app *a)
 {
 	/* If a line of the shell writes nothing, the session's last changes are those of an earlier line. */
 	static int64_t seen_zxid = -1;
 	if (!a->err.terminal || !a->out.terminal || a->out.json || a->main.client == NULL ||
-		!writes_in_bulk(verb) || record_capacity(a) == 0)
+		record_capacity(a) == 0)
 		return;
 	AUTO(path_list_done) struct path_list own = subtrees_of_history(a);
 	for (size_t i = 0; i <= own.count; i++) {

@@ -15,8 +15,8 @@ bool record_is_own(struct app *a, const struct past_changeset *changeset);
 /* Finds the running command's id among the session's last changes in a subtree, after a zxid. Returns how many of them
  * it has made, up to 2. */
 size_t record_find_id(struct app *a, const char *path, int64_t after_zxid, struct past_id *ret);
-/* After a command: if it has deleted or overwritten in bulk, tells a person how to undo it. */
-void record_show_id(struct app *a, const char *verb);
+/* After a command with CMD_BULK: if it has made several changes, tells a person how to undo it. */
+void record_show_id(struct app *a);
 
 /* The history's bound on its size; 0 if there is no history, or it does not answer within a few seconds. */
 int64_t record_capacity(struct app *a);

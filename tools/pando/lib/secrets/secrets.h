@@ -6,8 +6,6 @@
 #include "common/secrets/cipher.h"
 #include "tools/pando/cli/app.h"
 
-enum { OPT_ENCRYPT = OPT_LONG + 200, OPT_DECRYPT };
-
 /* The file of --keyring or PANDO_KEYRING; NULL if neither is set. */
 const char *ring_file(const struct app *a, const struct call *c);
 

@@ -8,7 +8,7 @@
 #include "common/pki/tls_trust.h"
 #include "tools/pando/cli/app.h"
 
-enum { CERT_LIFETIME = OPT_LONG, CERT_MEMBER, CERT_OUT, CERT_HOST, CERT_VALID_FOR, CERT_NO_CN };
+enum { CERT_LIFETIME = OPT_OWN, CERT_MEMBER, CERT_OUT, CERT_HOST, CERT_VALID_FOR, CERT_NO_CN };
 enum { CERT_HOSTS_MAX = 100, CERT_HOST_BYTES = 254, CERT_TIME_BYTES = 32, CERT_DAY_S = 86400 };
 enum { CERT_LIFETIME_S = 365 * CERT_DAY_S };
 enum { CERT_BACKDATE_S = 3600 }; /* for hosts whose clocks lag */

@@ -7,7 +7,6 @@
 #include "common/write_guard/write_guard.h"
 #include "tools/pando/cli/app.h"
 
-enum { OPT_PLAINTEXT = OPT_LONG + 251 };
 #define PLAINTEXT_OPTION                                                                           \
 	{ OPT_PLAINTEXT, "plaintext", NULL, "let a plain value replace an encrypted one" }
 

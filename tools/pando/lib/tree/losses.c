@@ -1,6 +1,7 @@
 #include "tools/pando/lib/tree/losses.h"
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/tree/tree.h"
 
 static const struct {
@@ -49,10 +50,12 @@ bool losses_list(const struct losses *l, struct out *o)
 	bool any = l->had_stats || l->modes_hidden;
 	if (l->had_stats)
 		out_fmt(o, "not kept: timestamps, zxids and sessions\n");
-	if (l->modes_hidden)
+	if (l->modes_hidden) {
 		out_fmt(o,
 			"not kept: containers and TTLs, if the source is ZooKeeper, which hides them; "
 			"such nodes are now persistent\n");
+		layout_wrap(o, LAYOUT_INDENT);
+	}
 	for (int i = 0; i < LOSS_KINDS; i++) {
 		if (l->count[i] == 0)
 			continue;

@@ -61,7 +61,6 @@ int limit_read(struct app *a, const struct call *c, unsigned *ret);
 /* -v as a version; PANDO_ANY_VERSION without it. OK, or USAGE after a message. */
 int version_read(struct app *a, const struct call *c, int *ret);
 
-enum { OPT_FORCE_SET = OPT_LONG + 250 };
 #define FORCE_SET_OPTION { OPT_FORCE_SET, "force", NULL, "also if it is part of a lock that is in use" }
 
 /* The options that create, set and delete take, wherever they stand: on a line of a multi, too. */
