@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/pki/aside.h"
 #include "common/pki/tls_files.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_hex.h"
@@ -216,4 +217,61 @@ bool keyring_refresh(struct keyring *ring, struct cipher_error *ret_error)
 	keyring_done(ring);
 	*ring = fresh;
 	return true;
+}
+
+/* The thread's, which may outlive the ring. */
+struct rereading {
+	struct keyring ring; /* without keys, unless the file has changed */
+	bool has_changed;
+};
+
+static void reread(void *arg)
+{
+	struct rereading *r = arg;
+	struct stat before = r->ring.seen;
+	struct cipher_error ignored;
+	r->has_changed = keyring_refresh(&r->ring, &ignored) &&
+			 !is_same_file(&before, &r->ring.seen);
+}
+
+static void free_rereading(void *arg)
+{
+	struct rereading *r = arg;
+	keyring_done(&r->ring);
+	free(r);
+}
+
+static struct aside *start_rereading(const struct keyring *ring)
+{
+	struct rereading *r = calloc(1, sizeof *r);
+	if (r == NULL || (r->ring.path = strdup(ring->path)) == NULL) {
+		free(r);
+		return NULL;
+	}
+	r->ring.seen = ring->seen;
+	return aside_start(reread, free_rereading, r);
+}
+
+/* False while the read is under way. */
+static bool take_rereading(struct keyring *ring, struct aside **inout_pending)
+{
+	struct rereading *r = *inout_pending != NULL ? aside_await(*inout_pending) : NULL;
+	if (r == NULL)
+		return *inout_pending == NULL;
+	if (r->has_changed) {
+		keyring_done(ring);
+		*ring = r->ring;
+		r->ring = (struct keyring){ .keys = NULL };
+	}
+	aside_free(*inout_pending);
+	*inout_pending = NULL;
+	return true;
+}
+
+void keyring_refresh_aside(struct keyring *ring, struct aside **inout_pending)
+{
+	if (!take_rereading(ring, inout_pending))
+		return;
+	*inout_pending = start_rereading(ring);
+	(void)take_rereading(ring, inout_pending);
 }

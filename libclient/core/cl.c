@@ -337,7 +337,7 @@ static struct cl_request *next_to_send(struct cl *cl)
 		rt_list_move(&cl->waiting, &cl->later);
 		session_renumber(cl, cl->answered_number);
 	}
-	if (!cl->ready || !rt_list_empty(&cl->later) || rt_list_empty(&cl->waiting))
+	if (!cl->ready || cl->is_draining || !rt_list_empty(&cl->later) || rt_list_empty(&cl->waiting))
 		return NULL;
 	struct cl_request *r = rt_list_entry(cl->waiting.next, struct cl_request, in);
 	bool full = cl->extended && r->flags & REQUEST_WRITE && cl->numbered >= WIRE_UNANSWERED_MAX;

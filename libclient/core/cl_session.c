@@ -81,7 +81,7 @@ void session_lost(struct cl *cl, const char *why)
 	struct cl_out out = cl->out;
 	cl->out = (struct cl_out){ .p = out.p };
 	cl->ping_ms = 0;
-	cl->want_ping = cl->ready = false;
+	cl->want_ping = cl->ready = cl->is_draining = false;
 	cl->numbered = 0;
 	cl->synced = 0;
 	cl->command.announced_serial = 0;
@@ -118,6 +118,12 @@ void cl_lost(struct cl *cl, uint32_t slot, int64_t now_ms)
 		session_lost(cl, NULL);
 	else
 		dial_close(cl, &cl->dial.attempts[slot], NULL);
+}
+
+bool cl_drain(struct cl *cl)
+{
+	cl->is_draining = true;
+	return rt_list_empty(&cl->sent);
 }
 
 void session_declined(struct cl *cl, const char *why)

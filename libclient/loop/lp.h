@@ -15,6 +15,7 @@
 #include <pthread.h>
 #include <sys/socket.h>
 
+#include "common/pki/aside.h"
 #include "libclient/core/cl.h"
 #include "libclient/loop/lp_secret.h"
 #include "libclient/tls/tls_connect.h"
@@ -88,7 +89,9 @@ struct lp {
 		int32_t timeout_ms; /* of that session */
 		char name[300];     /* SCHEME:NAME: of the connection's login */
 		bool is_awaited; /* a login waits for the proof */
+		bool should_move; /* to a new connection, once this one's requests are answered */
 	} rotation;
+	struct aside *tls_reload;           /* the latest, or NULL */
 	struct lp_exchange *exchange;       /* of this connection's login */
 	bool login_starved;                 /* of memory or a thread */
 
@@ -173,9 +176,6 @@ void lp_rotation_forget(struct lp *lp);
 void lp_rotation_follow(struct lp *lp, struct cl *cl);
 
 /* --- what blocks, in a thread of its own (lp_job.c) */
-
-/* Starts a detached thread that takes no signals. */
-bool lp_thread_start(void *(*fn)(void *), void *arg);
 
 struct lp_job {
 	int refs; /* the client's and the thread's: whoever is last frees it */

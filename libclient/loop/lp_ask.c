@@ -131,6 +131,7 @@ bool lp_ask(struct lp_job *job)
 	c.fd = lp_fd_adopt(socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
 	if (c.fd < 0)
 		return false;
+	tls_config_reload(job->tls_config);
 	(void)connect(c.fd, (const struct sockaddr *)&a->to, a->len);
 	bool is_yes = wait_for(&c, POLLOUT) &&
 		      tls_stream_open(job->tls_config, c.fd, job->host, &c.tls, &ignored) &&

@@ -43,19 +43,6 @@ static void *job_main(void *arg)
 	return NULL;
 }
 
-bool lp_thread_start(void *(*fn)(void *), void *arg)
-{
-	sigset_t all, before;
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	pthread_t thread;
-	int err = pthread_create(&thread, NULL, fn, arg);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (err == 0)
-		pthread_detach(thread);
-	return err == 0;
-}
-
 struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
 	const struct lp_address *probe, const char *identity)
 {
@@ -74,7 +61,7 @@ struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
 		job->address[0] = *probe;
 	job->tls_config = probe ? tls_config_ref(lp->tls_config) : NULL;
 	job->wake_fd = lp_fd_copy(lp->wake_fd);
-	if (job->wake_fd < 0 || !lp_thread_start(job_main, job)) {
+	if (job->wake_fd < 0 || !aside_thread_start(job_main, job)) {
 		job->refs = 1;
 		lp_job_free(job);
 		return NULL;

@@ -1,8 +1,8 @@
 /* Follows the file of pando_set_auth_file, so that a session outlasts the revocation of its old password.
  *
  * A session that is resumed with a wrong password ends. So a changed login is first proved on a spare connection, and
- * until that succeeds the session keeps the old one. For a new password of the same account it then reconnects, which
- * pandod makes safe for requests in flight, and which leaves no connection that the old password has opened. A
+ * until that succeeds the session keeps the old one. For a new password of the same account it then reconnects, once
+ * the requests in flight are answered. That leaves no connection that the old password has opened. A
  * password that is no account's waits until a connection is lost. A login with another name waits for the next session:
  * it may lack this one's rights, so its watches would fall silent while it keeps its locks. */
 #include <string.h>
@@ -113,7 +113,10 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 	}
 	int64_t now_ms = lp_now_ms();
 	bool is_answered = (is_up || r->is_awaited) && r->proof != NULL && lp_job_done(r->proof);
-	if (is_answered && r->proof->has_succeeded && take_proof(lp) && is_up) {
+	r->should_move |= is_answered && r->proof->has_succeeded && take_proof(lp);
+	r->should_move &= is_up;
+	if (r->should_move && cl_drain(cl)) {
+		r->should_move = false;
 		lp_say(lp, lp->trouble, moving_text, NULL);
 		cl_lost(cl, cl_slot(cl), now_ms);
 		return;

@@ -1,21 +1,13 @@
 #include "libclient/loop/lp_secret.h"
 
-#include <errno.h>
-#include <semaphore.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/pki/secret_line.h"
 #include "libclient/loop/lp.h"
 
-enum { PATIENCE_S = 1 };
-
-/* Shared by the secret and a thread, which may outlive it. */
+/* The thread's, which may outlive the secret. */
 struct lp_reading {
-	unsigned refs;
-	sem_t ended;
-	bool is_overdue;
-	struct lp_secret copy; /* the thread's, until the end */
+	struct lp_secret copy;
 	char path[];
 };
 
@@ -63,11 +55,9 @@ int lp_secret_new(const char *path, enum lp_secret_form form, struct lp_secret *
 	return err;
 }
 
-static void release(struct lp_reading *reading)
+static void release(void *arg)
 {
-	if (reading == NULL || __atomic_sub_fetch(&reading->refs, 1, __ATOMIC_ACQ_REL) > 0)
-		return;
-	sem_destroy(&reading->ended);
+	struct lp_reading *reading = arg;
 	explicit_bzero(&reading->copy, sizeof reading->copy);
 	cl_release(reading);
 }
@@ -76,19 +66,16 @@ void lp_secret_free(struct lp_secret *secret)
 {
 	if (secret == NULL)
 		return;
-	release(secret->reading);
+	aside_free(secret->reading);
 	free(secret->path);
 	explicit_bzero(secret, sizeof *secret);
 	cl_release(secret);
 }
 
-static void *read_main(void *arg)
+static void read_file(void *arg)
 {
 	struct lp_reading *reading = arg;
 	(void)load(&reading->copy, reading->path);
-	sem_post(&reading->ended);
-	release(reading);
-	return NULL;
 }
 
 /* Without memory or a thread, the last value stays. */
@@ -98,43 +85,24 @@ static void start_reading(struct lp_secret *secret)
 	struct lp_reading *reading = cl_alloc0(sizeof *reading + size);
 	if (reading == NULL)
 		return;
-	reading->refs = 2;
 	reading->copy.form = secret->form;
 	memcpy(reading->path, secret->path, size);
-	sem_init(&reading->ended, 0, 0);
-	if (lp_thread_start(read_main, reading)) {
-		secret->reading = reading;
-	} else {
-		reading->refs = 1;
-		release(reading);
-	}
-}
-
-static bool has_ended(struct lp_reading *reading, bool waits)
-{
-	if (!waits || reading->is_overdue)
-		return sem_trywait(&reading->ended) == 0;
-	struct timespec until;
-	clock_gettime(CLOCK_REALTIME, &until);
-	until.tv_sec += PATIENCE_S;
-	int rc;
-	while ((rc = sem_timedwait(&reading->ended, &until)) != 0 && errno == EINTR)
-		continue;
-	reading->is_overdue = rc != 0;
-	return rc == 0;
+	secret->reading = aside_start(read_file, release, reading);
 }
 
 /* False while a read is under way. */
 static bool take_reading(struct lp_secret *secret, bool waits)
 {
-	struct lp_reading *reading = secret->reading;
-	if (reading == NULL || !has_ended(reading, waits))
-		return reading == NULL;
+	if (secret->reading == NULL)
+		return true;
+	const struct lp_reading *reading = (waits ? aside_await : aside_poll)(secret->reading);
+	if (reading == NULL)
+		return false;
 	secret->stale = reading->copy.stale;
 	if (secret->stale.text[0] == '\0')
 		memcpy(secret->value, reading->copy.value, sizeof secret->value);
+	aside_free(secret->reading);
 	secret->reading = NULL;
-	release(reading);
 	return true;
 }
 

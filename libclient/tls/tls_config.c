@@ -11,6 +11,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
+#include "common/pki/aside.h"
 #include "common/pki/tls_files.h"
 #include "common/pki/tls_key_pair.h"
 #include "common/pki/tls_trust.h"
@@ -28,12 +29,15 @@ struct tls_config {
 	char *server_name;
 	bool any_name;
 
-	pthread_mutex_t lock; /* guards the rest */
+	pthread_mutex_t reload_lock; /* is held while files are read, and guards the rest */
 	char *password;
-	SSL_CTX *context;
 	struct version tried[FILES];
 	uint64_t choose_again_s;       /* see tls_key_pair */
 	struct tls_error reload_error; /* empty if `context` was built from `tried` */
+
+	pthread_mutex_t lock; /* is enough to read these two */
+	SSL_CTX *context;
+	struct tls_error shown_error; /* reload_error, between reloads */
 };
 
 static bool use_key_pair(SSL_CTX *context, struct tls_config *config,
@@ -138,9 +142,35 @@ static void reload_if_changed(struct tls_config *config)
 	SSL_CTX *context = context_new(config, &config->reload_error);
 	if (context == NULL)
 		return;
+	pthread_mutex_lock(&config->lock);
 	SSL_CTX_free(config->context);
 	config->context = context;
+	pthread_mutex_unlock(&config->lock);
 	config->reload_error.text[0] = '\0';
+}
+
+void tls_config_reload(struct tls_config *config)
+{
+	if (config == NULL || pthread_mutex_trylock(&config->reload_lock) != 0)
+		return;
+	reload_if_changed(config);
+	pthread_mutex_lock(&config->lock);
+	config->shown_error = config->reload_error;
+	pthread_mutex_unlock(&config->lock);
+	pthread_mutex_unlock(&config->reload_lock);
+}
+
+static void run_reload(void *config) { tls_config_reload(config); }
+static void end_reload(void *config) { tls_config_unref(config); }
+
+void tls_config_reload_aside(struct tls_config *config, struct aside **inout_last)
+{
+	if (*inout_last != NULL && aside_poll(*inout_last) == NULL)
+		return;
+	aside_free(*inout_last);
+	*inout_last = aside_start(run_reload, end_reload, tls_config_ref(config));
+	if (*inout_last != NULL)
+		(void)aside_await(*inout_last);
 }
 
 /* Runs after the first load, so that its errors name the files as the user did. */
@@ -177,6 +207,7 @@ static struct tls_config *config_new(
 	config->refs = 1;
 	config->any_name = settings->any_name;
 	pthread_mutex_init(&config->lock, NULL);
+	pthread_mutex_init(&config->reload_lock, NULL);
 	if (copy(&config->path[CA], settings->ca_file) &&
 		copy(&config->path[CERT], settings->cert_file) &&
 		copy(&config->path[KEY], settings->key_file) &&
@@ -215,6 +246,7 @@ void tls_config_unref(struct tls_config *config)
 	OPENSSL_free(config->server_name);
 	SSL_CTX_free(config->context);
 	pthread_mutex_destroy(&config->lock);
+	pthread_mutex_destroy(&config->reload_lock);
 	free(config);
 }
 
@@ -285,8 +317,7 @@ static bool name_server(SSL *ssl, const struct tls_config *config, const char *h
 SSL *tls_config_connection(struct tls_config *config, const char *host, struct tls_error *ret_error)
 {
 	pthread_mutex_lock(&config->lock);
-	reload_if_changed(config);
-	*ret_error = config->reload_error;
+	*ret_error = config->shown_error;
 	SSL *ssl = SSL_new(config->context);
 	pthread_mutex_unlock(&config->lock);
 	if (ssl == NULL) {

@@ -19,9 +19,15 @@ bool tls_config_from_environment(struct tls_config **ret, struct tls_error *ret_
 struct tls_config *tls_config_ref(struct tls_config *config);
 void tls_config_unref(struct tls_config *config);
 
-/* A client connection that will verify the server as `host`, for SSL_free; or NULL. Reloads the files first if they
- * have changed. If the new ones are unusable, as in the middle of an update, the old ones stay in use and
- * *ret_error says why; otherwise success leaves it empty. */
+/* Loads the files again if they have changed, unless another thread is at it. NULL is fine. */
+void tls_config_reload(struct tls_config *config);
+/* The same for a loop that must not hang. *inout_last is its previous reload or NULL, for aside_free. */
+struct aside;
+void tls_config_reload_aside(struct tls_config *config, struct aside **inout_last);
+
+/* A client connection that will verify the server as `host`, for SSL_free; or NULL. If the last reload found the files
+ * unusable, as in the middle of an update, the old ones stay in use and *ret_error says why; otherwise success leaves
+ * it empty. */
 SSL *tls_config_connection(
 	struct tls_config *config, const char *host, struct tls_error *ret_error);
 

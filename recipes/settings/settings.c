@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/pki/aside.h"
 #include "common/settings/settings_view.h"
 #include "common/settings/spring_keys.h"
 #include "common/secrets/wiped_text.h"
@@ -27,6 +28,7 @@ struct pando_settings {
 
 	struct table table;
 	struct keyring ring;
+	struct aside *ring_read;
 	struct table_secrets secrets; /* its ring is NULL if there is none */
 };
 
@@ -37,6 +39,7 @@ static void settings_destroy(struct rc_object *o)
 	free(s->failed_path);
 	table_done(&s->table);
 	layer_names_free(s->secrets.paths);
+	aside_free(s->ring_read);
 	keyring_done(&s->ring);
 }
 
@@ -160,11 +163,10 @@ static bool has_all_layers(struct pando_settings *s, const struct pando_reply *r
 /* Under the mutex. If the file has become unusable, the keys that were read before stay. */
 static void refresh_keyring(struct pando_settings *s)
 {
-	struct cipher_error error;
 	int cancel_state;
 	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state); /* it would keep the mutex */
 	if (s->secrets.ring != NULL)
-		(void)keyring_refresh(&s->ring, &error);
+		keyring_refresh_aside(&s->ring, &s->ring_read);
 	pthread_setcancelstate(cancel_state, NULL);
 }
 

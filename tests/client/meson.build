@@ -6,6 +6,7 @@ foreach name, deps : {
   'holder': [recipes_dep],
   'memory': [pando_dep],
   'once': [pando_dep],
+  'pipeline': [pando_dep],
   'steady': [pando_dep],
   'tls': [pando_dep, event_dep],
   'transactions': [pando_dep],

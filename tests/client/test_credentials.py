@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import subprocess
 import tempfile
 import time
 
@@ -16,9 +17,11 @@ import pki
 from command import TOOL, environment, expect, pando
 from ensemble import Ensemble
 from programs import Service
+from proxy import Proxy
 
 pytestmark = pytest.mark.needs("sasl")
 
+PIPELINE = built.target("tests/client/client_pipeline")
 PATIENCE = 120
 SUPER = {logins.SUPER_DIGEST: logins.digest_id("root:secret")}
 ACCOUNTS = SUPER | {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user", "4lw.commands.whitelist": "*"}
@@ -153,19 +156,45 @@ def test_unusable_file(t):
             comes_back(t, program)
 
 
-def test_a_file_that_hangs(t):
-    with t.server(ACCOUNTS) as server, contextlib.ExitStack() as stack:
+def test_no_request_fails_for_a_new_password(t):
+    with t.server(ACCOUNTS) as server:
+        set_password(server, "0")
+        file = logins.write("busy", "digest:app:0")
+        with Service([PIPELINE, server.hosts, "/busy", file], stdin=subprocess.PIPE, env=environment()) as program:
+            says(t, program, "running")
+            for password in "123":
+                as_root(t, server, "user", "passwd", "--keep-old", "app", "-f", logins.write("next", password))
+                logins.write("busy", "digest:app:" + password)
+                as_root(t, server, "user", "passwd", "--drop-old", "--wait", "2m", "app")
+            program.process.stdin.close()
+            ends(t, program, " 0 failed", status=0)
+
+
+@pytest.mark.parametrize("hung", ["password", "authority", "ring"])
+def test_a_file_that_hangs(t, hung):
+    """Each is read again while the session lasts: all the time, at a new connection, or after a change."""
+    ca, port = pki.CA(os.getcwd(), hung), pandotest.free_port()
+    settings = ACCOUNTS | ca.settings(ca.member("server")) | {
+        "secureClientPort": port, "secureClientPortAddress": "127.0.0.1", "ssl.clientAuth": "none"}
+    with t.server(settings) as server, Proxy(("127.0.0.1", port)) as proxy, contextlib.ExitStack() as stack:
         set_password(server, "one")
-        faults, file = disks.Faults(t, server.folder), logins.write("hanging", "digest:app:one")
-        program = stack.enter_context(Service([*faults.prefix(), TOOL, "-s", server.hosts, "--auth-file", file,
-                                               "--session", "4s", "elect", "/hangs", *JOB], env=environment()))
-        says(t, program, "started")
-        faults.set("read hanging hang")
-        before = pandotest.metric(server, "zk_packets_sent")
-        with accounts.client(server, "app:one") as witness:
-            t.eventually(lambda: time.sleep(1) or not witness.must("children", "/hangs")
-                         or pandotest.metric(server, "zk_packets_sent") > before + 30, "some seconds")
-            t.eq(len(witness.must("children", "/hangs")), 1, "it still leads")
+        faults, ring = disks.Faults(t, server.folder), os.path.join(server.folder, "hung-ring")
+        as_root(t, server, "--keyring", ring, "key", "new")
+        as_root(t, server, "config", "set", "application", "rate=first")
+        logins.write("hung-password", "digest:app:one")
+        pki.write("hung-authority", pki.read(ca.cert))
+        program = stack.enter_context(Service(
+            [*faults.prefix(), TOOL, "-s", proxy.hosts, "--ca", "hung-authority", "--auth-file", "hung-password",
+             "--keyring", ring, "config", "watch"], env=environment()))
+        says(t, program, "rate=first")
+        faults.set("read hung-%s hang" % hung)
+        for file in "hung-authority", ring:
+            os.utime(file)
+        for number in range(3):
+            time.sleep(1)  # for the next look at the password; without one, the test proves less
+            proxy.cut()
+            as_root(t, server, "config", "set", "application", "rate=%d" % number)
+            says(t, program, "rate=%d" % number)
         faults.set("")
 
 

@@ -159,6 +159,7 @@ static bool send_word(struct four *f, struct tls_config *tls, const char *word)
 	}
 	struct tls_error error;
 	f->reached = true;
+	tls_config_reload(tls);
 	if (!tls_stream_open(tls, f->fd, f->to.host, &f->tls, &error))
 		fail(f, error.text);
 	else if (f->session == NULL && tls_send(f->tls, f->fd, word, 4) != 4)
