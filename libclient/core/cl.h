@@ -127,6 +127,8 @@ uint32_t cl_slot(const struct cl *cl);
 void cl_securing(struct cl *cl, uint32_t slot, int64_t now_ms);
 void cl_opened(struct cl *cl, uint32_t slot, int64_t now_ms);
 void cl_lost(struct cl *cl, uint32_t slot, int64_t now_ms);
+/* Holds new requests back until the connection is lost. True once all others are answered, so that none can fail. */
+bool cl_drain(struct cl *cl);
 
 /* Beside the session's connection: ask whether that server can write, and report it with cl_probed. */
 struct cl_probe {
@@ -279,6 +281,7 @@ void cl_watch_join(struct cl *cl, struct pando_watch *watch);
 /* Cancels and frees it, whatever it is set for or on its way to be set for. Before it has joined a machine,
  * cl may be NULL; likewise with timers. */
 void cl_watch_free(struct cl *cl, struct pando_watch *watch);
+void cl_watch_on_refusal(struct pando_watch *watch, pando_watch_fn *fn);
 struct pando *cl_watch_handle(const struct pando_watch *watch);
 struct cl_post *cl_watch_post(struct pando_watch *watch);
 struct pando_watch *cl_watch_of_post(struct cl_post *post);

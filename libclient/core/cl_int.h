@@ -194,7 +194,7 @@ struct pando_watch {
 	struct rt_list spot_in; /* in spot->watches[] */
 	struct rt_list fire;    /* in a list of those about to be called */
 	struct cl_spot *spot;   /* where it is set, or NULL */
-	pando_watch_fn *fn;
+	pando_watch_fn *fn, *on_refusal;
 	void *arg;
 	uint32_t refs; /* its owner's, and one of each request that has it */
 	uint8_t kind;
@@ -431,6 +431,7 @@ struct cl {
 	uint32_t probe_pause_ms;
 	/* Of a ZooKeeper, as bits of newer_op: what it has answered, and what it does not know. See I5. */
 	uint32_t ops_known, ops_unknown;
+	bool is_draining; /* see cl_drain */
 	bool trying;    /* one that is neither is on its way */
 	bool sent_away; /* it closes the connection, because of one that it does not know */
 	struct cl_login login;

@@ -30,6 +30,7 @@ struct pando_watch *cl_watch_new(struct pando *handle, pando_watch_fn *fn, void 
 	return w;
 }
 
+void cl_watch_on_refusal(struct pando_watch *w, pando_watch_fn *fn) { w->on_refusal = fn; }
 struct pando *cl_watch_handle(const struct pando_watch *w) { return w->handle; }
 struct cl_post *cl_watch_post(struct pando_watch *w) { return &w->post; }
 
@@ -228,21 +229,27 @@ void cl_watch_free(struct cl *cl, struct pando_watch *w)
 /* --- events */
 
 /* Calls the watches of a list, which callbacks may shorten. */
-static void fire_all(struct cl *cl, struct rt_list *list, struct pando_event *event)
+static void call_all(struct cl *cl, struct rt_list *list, struct pando_event *event, bool is_refusal)
 {
 	while (!rt_list_empty(list)) {
 		struct pando_watch *w = rt_list_entry(list->next, struct pando_watch, fire);
 		rt_list_remove(&w->fire);
 		const struct cl_config *c = &cl->config;
 		bool gated = is_gated(cl, &w->post);
-		if ((cl->over && event->type != PANDO_EVENT_ENDED) || w->fn == NULL ||
+		pando_watch_fn *fn = is_refusal ? w->on_refusal : w->fn;
+		if ((cl->over && event->type != PANDO_EVENT_ENDED) || fn == NULL ||
 			(gated && !c->enter(c->gate, &w->post)))
 			continue;
 		event->watch = w;
-		w->fn(w->handle, event, w->arg);
+		fn(w->handle, event, w->arg);
 		if (gated)
 			c->leave(c->gate, true); /* w may be gone */
 	}
+}
+
+static void fire_all(struct cl *cl, struct rt_list *list, struct pando_event *event)
+{
+	call_all(cl, list, event, false);
 }
 
 static void gather(struct cl *cl, struct cl_spot *s, enum watch_kind kind, struct rt_list *fire)
@@ -348,6 +355,23 @@ static void take_deep(struct rt_list *fire, uint32_t len, struct rt_list *ret_mi
 	}
 }
 
+static void tell_refusal(struct cl *cl, struct rt_slice path)
+{
+	struct cl_spot *s = spot_find(cl, path.p, path.len);
+	if (s == NULL)
+		return;
+	struct rt_list fire;
+	rt_list_init(&fire);
+	gather(cl, s, WATCH_STAY, &fire);
+	gather(cl, s, WATCH_DEEP, &fire);
+	s->pending++; /* its path is still needed */
+	uint32_t cut = s->absolute ? 0 : cl->config.chroot_len;
+	struct pando_event event = { PANDO_EVENT_MISSED, s->len == cut ? "/" : s->path + cut, -1, NULL };
+	call_all(cl, &fire, &event, true);
+	s->pending--;
+	spot_drop_unused(cl, s);
+}
+
 void watch_event(struct cl *cl, const struct wire_reply_header *h, struct rt_reader *r)
 {
 	struct wire_watcher_event e;
@@ -357,6 +381,8 @@ void watch_event(struct cl *cl, const struct wire_reply_header *h, struct rt_rea
 	}
 	if (h->zxid > cl->last_zxid)
 		cl->last_zxid = h->zxid;
+	if (e.type == WIRE_EVENT_REFUSED)
+		tell_refusal(cl, e.path);
 	if (e.type < WIRE_EVENT_CREATED || e.type > WIRE_EVENT_CHILDREN_CHANGED)
 		return;
 	/* one without a zxid stands for all that the server has forgotten: there may be more behind it each

@@ -539,6 +539,11 @@ static bool post_change(struct pando *c, struct cl_post *post, enum post_kind ki
 	return now;
 }
 
+void pando_watch_on_refusal(struct pando_watch *watch, pando_watch_fn *fn)
+{
+	cl_watch_on_refusal(watch, fn);
+}
+
 void pando_watch_free(struct pando_watch *watch)
 {
 	struct pando *c = watch != NULL ? cl_watch_handle(watch) : NULL;

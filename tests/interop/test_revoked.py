@@ -17,11 +17,12 @@ import golang
 import jvm
 import pandotest
 import web
-from accounts import password, store, token
+from accounts import client, password, store, token
 from command import TOOL
 from programs import Service
 from proxy import Proxy
 from roles import SETTINGS, run_as
+from teams import TeamServer
 from variants import Variant
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -105,6 +106,30 @@ def ports(consul, etcd, server, stack):
 @pytest.fixture
 def enter(stack):
     return stack.enter_context
+
+
+@pytest.mark.slow
+def test_standbys_outlast_a_lost_role(t):
+    """Their predecessors leave while the role is unbound."""
+    s = TeamServer(t)
+    with s.server, contextlib.ExitStack() as stack:
+        s.run("access close")
+        login = s.team("shop")
+        standbys, first = {}, []
+        with client(s.server, "root:secret") as root:
+            for _, name, command in libraries(s.server.folder)[:3]:
+                path = "/shop/" + name
+                holder = stack.enter_context(Service([*command, s.server.hosts, login, path]))
+                holder.wait_until(lambda: "HELD" in states(holder, path), name)
+                first += [path + "/" + child for child in root.must("children", path)]
+                standbys[path] = stack.enter_context(Service([*command, s.server.hosts, login, path]))
+                t.eventually(lambda: first[-1] in s.watched(), "the standby of " + name)
+            s.run("access unbind shop user:shop")
+            for path in first:
+                root.must("delete", path)
+            s.run("access bind shop user:shop")
+        for path, standby in standbys.items():
+            t.ok(standby.wait_until(lambda: "HELD" in states(standby, path), path), path)
 
 
 def test_holders(t, server, ports, enter):

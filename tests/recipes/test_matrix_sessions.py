@@ -14,8 +14,10 @@ import threading
 import pytest
 from kazoo.exceptions import ConnectionLoss
 
+import accounts
 import built
 import proxy
+import roles
 import zkwire
 from command import PATIENCE, TOOL, environment, pando
 from cycles import IN_C, IN_KAZOO, IN_THE_SHELL, REQUESTS_MAX, kazoo_client, nodes_below
@@ -27,7 +29,7 @@ VARIANTS = [
 ]
 CYCLE = built.target("tests/recipes/recipes_cycle")
 
-STATUSES = {0: "OK", 3: "NO_NODE", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended",
+STATUSES = {0: "OK", 3: "NO_NODE", 7: "NO_AUTH", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended",
             128 + signal.SIGTERM: "ended", -signal.SIGKILL: "killed", 128 + signal.SIGKILL: "job stopped"}
 NUMBERS = itertools.count()
 
@@ -39,7 +41,7 @@ class Run(proxy.Proxy):
         super().__init__(server.address)
         self.server, self.path, self.lines, self.misfortune, self.nth = server, path, lines, misfortune, nth
         self.requests, self.session, self.process, self.doomed_xid = 0, None, None, None
-        self.starting = threading.Lock()
+        self.starting, self.before_reply = threading.Lock(), {}
 
     def _to_server(self, client, server):
         with contextlib.suppress(OSError):
@@ -62,6 +64,8 @@ class Run(proxy.Proxy):
                 elif frame[:4] == self.doomed_xid:
                     self.doomed_xid = None
                     self.cut()
+                elif frame[:4] in self.before_reply:
+                    self.before_reply.pop(frame[:4])()
                 client.sendall(zkwire.frame(frame))
             client.shutdown(2)
 
@@ -121,11 +125,36 @@ def a_deletion_during_use(run, _):
         pando(run.server, "queue", "put", run.path, "again")
 
 
+def a_role_unbound_and_bound_again(run, xid):
+    """The cell's role is back before the reply arrives."""
+    def change(verb):
+        assert pando(run.server, "--auth", roles.ROOT, "access", verb, run.path.split("/")[1], "world:anyone")[0] == 0
+
+    change("unbind")
+    run.before_reply[xid] = lambda: change("bind")
+
+
+def acls_closed_and_opened_again(run, xid):
+    def set_all(permissions):
+        with accounts.client(run.server, "root:secret") as root:
+            top = run.path.rpartition("/")[0]
+            for path in [top, *nodes_below(root, top)]:
+                root.call("set_acl", path, zkwire.acl_world(permissions))
+
+    set_all(zkwire.ADMIN)
+    run.before_reply[xid] = lambda: set_all(zkwire.ALL)
+
+
+LOST_RIGHTS = a_role_unbound_and_bound_again, acls_closed_and_opened_again
+
+
 def allowed(misfortune, is_zookeeper):
     if misfortune in (a_lost_reply, a_lost_request):
         return {"OK", "UNKNOWN"} if is_zookeeper else {"OK"}  # pandod tells what became of a write
     if misfortune in (an_expiry, an_expiry_while_stopped):
         return {"OK", "UNKNOWN", "SESSION_EXPIRED", "job stopped"}
+    if misfortune in LOST_RIGHTS:
+        return {"OK", "NO_AUTH"}
     if misfortune is a_deletion_during_use:
         # A command that loses its grant has status 8, or that of the job which it stops.
         return {"OK", "NO_NODE", "SESSION_EXPIRED", "ended", "job stopped"}
@@ -143,6 +172,10 @@ def effects(client, recipe, path):
 def cell(t, server, recipe, lines, misfortune, nth):
     """Whether the cycle had that many requests."""
     path = "/cell%d/it" % next(NUMBERS)
+    if misfortune in LOST_RIGHTS:
+        role = path.split("/")[1]
+        for line in f"create /{role}", f"access grant {role} all /{role}", f"access bind {role} world:anyone":
+            roles.run_as(t, server.hosts, line)
     name = f"{recipe}: {lines(server.hosts, path)[0][0].split('/')[-1]}, request {nth}"
     with Run(server, path, lines, misfortune, nth) as run, server.client() as judge:
         result = run.result()
@@ -174,6 +207,19 @@ def server(t):
 @pytest.mark.parametrize("misfortune", [a_lost_reply, a_lost_request, an_expiry, an_expiry_while_stopped, sigterm,
                                         a_restart_under_the_same_name, a_deletion_during_use])
 def test_every_recipe(t, server, misfortune):
+    column(t, server, misfortune)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("misfortune", LOST_RIGHTS)
+def test_a_right_that_comes_back(t, misfortune):
+    t.only_pandod("ZooKeeper has no roles")
+    with t.server({**roles.SETTINGS, "maxClientCnxns": 0}) as server:
+        roles.confine_ann(t, server.hosts)
+        column(t, server, misfortune)
+
+
+def column(t, server, misfortune):
     def in_c(recipe):
         return lambda hosts, path: [[CYCLE, hosts, recipe, path]]
 

@@ -57,6 +57,7 @@ void access_change(struct srv *s, const struct change *ch)
 		return;
 	struct rt_slice text = rt_blob_slice(ch->node.data);
 	set_policy(s, ch->kind != CHANGE_DELETED ? &text : NULL);
+	withheld_roles_changed(s);
 }
 
 void access_done(struct srv *s)

@@ -681,6 +681,8 @@ void srv_work(struct srv *s, const struct state *view)
 	bool slice = view != NULL && !rt_list_empty(&s->want_slice);
 	if (view != NULL && !s->policy_known)
 		access_load(s, view);
+	if (view != NULL && s->reviews_watches)
+		withheld_review(s, view);
 	listings_answer(s);
 	defer_resume(s);
 	limits_work(s);
@@ -736,7 +738,7 @@ bool srv_wants_view(const struct srv *s)
 	/* Limits also bind clients that never read. */
 	return !rt_list_empty(&s->want_view) || !rt_list_empty(&s->want_bulk) || !rt_list_empty(&s->want_slice) ||
 	       !rt_list_empty(&s->deferred.due) || !rt_list_empty(&s->deferred.sliced) || s->fair.wants_view ||
-	       (!s->policy_known && s->config.tenants != NULL) ||
+	       (!s->policy_known && s->config.tenants != NULL) || s->reviews_watches ||
 	       (s->keys != NULL && srv_keys_wants_view(s));
 }
 

@@ -227,6 +227,8 @@ struct srv_conn {
 		uint64_t count;
 		uint64_t bytes;
 		uint64_t told_event; /* of srv.event_number: the last that it was told of */
+		uint64_t hidden_event; /* likewise, the last that was withheld from its lasting watches */
+		bool has_withheld, needs_review; /* srv_withheld.c */
 		uint32_t key_count; /* beside `count` */
 		bool too_large; /* a watch, or the listing that it came with, has been refused for its size */
 	} watches;
@@ -296,7 +298,7 @@ enum watch_kind {
 	WATCH_RECURSIVE,  /* all but CHILDREN_CHANGED, of the path and everything below */
 };
 #define WATCH_KINDS 4u
-#define WATCH_PACKETS ((1u << 30) - 1) /* numbers of packets begin at 1 again after it */
+#define WATCH_PACKETS ((1u << 25) - 1) /* numbers of packets begin at 1 again after it */
 #define WATCH_LISTS 3u                 /* the last two kinds share one */
 
 struct watch_path;
@@ -309,7 +311,11 @@ struct watch {
 	uint32_t hash;     /* of (connection, path, kind) */
 	uint32_t kind : 2; /* enum watch_kind */
 	uint32_t
-		packet : 30; /* number of the setWatches that it came with; 0 for another request */
+		packet : 25; /* number of the setWatches that it came with; 0 for another request */
+	/* srv_withheld.c */
+	uint32_t withheld : 3;     /* the type of the first event that it is owed, or 0 */
+	uint32_t hides_below : 1;  /* an ACL has withheld an event of a descendant */
+	uint32_t has_lost_acl : 1; /* its node's ACL has just been set to one that refuses the client */
 };
 
 struct watch_path {
@@ -380,6 +386,7 @@ struct srv {
 	struct rt_list borrowers;
 	int64_t weigh_loans_ms; /* when that is next due */
 
+	bool reviews_watches; /* a connection needs that */
 	size_t told_bytes; /* of events since the driver was last asked to send them */
 	/* Of the batch that srv_feed is at: what was told of it, and whether part of the next change was. */
 	uint32_t fed_changes;
@@ -943,9 +950,20 @@ bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint3
 /* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
 bool watch_covers(struct srv *s, struct srv_conn *c, const struct event *e,
 	uint32_t first, uint32_t end);
+/* Takes a CHANGE_ACL. */
+void watch_acl_changed(struct srv *s, const struct change_node *node);
 void watch_done(struct srv *s);
 void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body);
+
+/* srv_withheld.c */
+/* An event of that type and path is withheld from the watch. */
+void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice path);
+void withheld_roles_changed(struct srv *s);
+/* The watch is on that node, or is recursive and above it. */
+void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_node *node);
+/* Due while `reviews_watches` is set. It may remove watches. */
+void withheld_review(struct srv *s, const struct state *view);
 
 /* srv_renew.c: setWatches and setWatches2. */
 /* WAIT_VIEW when there is more to do than one turn should. */

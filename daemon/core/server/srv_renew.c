@@ -310,6 +310,16 @@ static bool select_changes(const struct slice *q, enum watch_kind kind, struct r
 	return found;
 }
 
+/* The last connection may have been owed an event from before the client's zxid. */
+static void note_unseen(const struct slice *q, enum list list, struct rt_slice path, struct shown now)
+{
+	int32_t usual = list == LIST_EXIST   ? 0
+			: list == LIST_CHILD ? WIRE_EVENT_CHILDREN_CHANGED
+					     : WIRE_EVENT_DATA_CHANGED;
+	if (now.event != 0 || usual != 0)
+		withheld_note(q->s, watch_find(q->s, q->c, kinds[list], path), now.event ?: usual, path);
+}
+
 /* ARM and CHECK, of one path. */
 static void judge(const struct slice *q, enum list list, struct rt_slice path)
 {
@@ -340,8 +350,11 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 		tell(q, now.event2, path);
 	}
 	r->owed += now.missed && select_changes(q, kind, path);
-	if (w != NULL || watch_add(q->s, q->c, kind, path, q->c->renew.packets))
+	if (w != NULL || watch_add(q->s, q->c, kind, path, q->c->renew.packets)) {
+		if (!shown)
+			note_unseen(q, list, path, now);
 		return;
+	}
 	if (!conn_is_plain(q->c))
 		r->refused = true;
 	else if (q->c->watches.too_large)

@@ -167,7 +167,7 @@ static bool lasting(const struct watch *w) { return w->kind >= WATCH_PERSISTENT;
 
 /* Who asks for a watch with a read has shown that it may read, or, with exists, need not; a lasting watch shows names
  * and changes that its client never asked for one by one. With existsNeedsRead, no watch may show what exists
- * would refuse; a one-shot watch then stays armed, as its client believes it is. */
+ * would refuse; a one-shot watch then stays armed, until srv_withheld.c fires it. */
 static bool may_read(struct srv *s, const struct watch *w, const struct event *e, bool past)
 {
 	struct srv_conn *c = w->conn;
@@ -202,9 +202,10 @@ static bool fire(struct srv *s, struct watch *w, const struct event *e, bool pas
 	 * last, so the first of them decides for all. */
 	if (lasting(w) && c->watches.told_event >= s->event_number)
 		return true;
-	if (!may_read(s, w, e, past)) {
+	if ((lasting(w) && c->watches.hidden_event == s->event_number) || !may_read(s, w, e, past)) {
 		if (lasting(w))
-			c->watches.told_event = s->event_number;
+			c->watches.hidden_event = s->event_number;
+		withheld_note(s, w, e->type, e->path);
 		return true;
 	}
 	if (past && lasting(w) && !renew_may_replay(s, w, e, true))
@@ -300,6 +301,28 @@ bool watch_change(
 		.path_hash = h->parent_hash,
 		.readers = h->parent_readers };
 	return tell(s, &e, only);
+}
+
+static void note_acl(struct srv *s, struct rt_list *watches, const struct change_node *node, bool is_own)
+{
+	rt_list_each (watches, link, next) {
+		struct watch *w = rt_list_entry(link, struct watch, on_path);
+		if (is_own || w->kind == WATCH_RECURSIVE)
+			withheld_acl_changed(s, w, node);
+	}
+}
+
+void watch_acl_changed(struct srv *s, const struct change_node *node)
+{
+	struct watch_path *p = path_find(s, node->path, path_hash(s, node->path));
+	for (unsigned i = 0; p != NULL && i < WATCH_LISTS; i++)
+		note_acl(s, &p->watches[i], node, true);
+	struct srv_way way = { 0, s->config.hash_seed };
+	while (s->recursive_count > 0 && srv_way_down(node->path, &way) && way.len < node->path.len) {
+		p = path_find(s, rt_slice_of(node->path.p, way.len), (uint32_t)way.hash);
+		if (p != NULL)
+			note_acl(s, list_of(p, WATCH_RECURSIVE), node, false);
+	}
 }
 
 /* Counts no further than one beyond `most`. */

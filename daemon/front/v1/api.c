@@ -199,6 +199,8 @@ void api_stop(struct api *api)
 	rt_list_each (&api->calls, it, next)
 		call_abort(rt_list_entry(it, struct call, link));
 	port_scale_free(api->scale);
+	for (size_t i = 0; i < API_SHARED_EVENTS; i++)
+		rt_buf_done(&api->events[i].bytes);
 	rt_free(api);
 }
 

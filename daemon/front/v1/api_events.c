@@ -10,7 +10,7 @@
 
 struct stream_call {
 	struct call call;
-	bool recursive, resumes, begun, paused;
+	bool recursive, resumes, begun, is_live, paused;
 	bool awaits_ping, is_stopping;
 	bool missed; /* a `reset` is still to be sent */
 	struct api_event_id from, at;
@@ -86,11 +86,53 @@ static const char *event_name(int32_t type)
 						 : "children";
 }
 
+static call_step_fn send_heartbeat, end_stream;
+
+/* A client that reconnects gets the error itself. */
+static void end_refused(struct stream_call *stream)
+{
+	struct call *call = &stream->call;
+	json_t *details = api_json_event(rt_slice_str(call->path), -1);
+	os_json_set(details, "message", json_string("the caller may no longer read the node"));
+	api_put_event(&stream->text, "refused", details);
+	flush_text(stream);
+	call->on_event = NULL;
+	stream->is_stopping = true;
+	call_set_timer(call, 0, end_stream);
+}
+
+/* A crowd of streams is sent the same events at about the same time, so each is encoded once. */
+static void put_change(struct stream_call *stream, int32_t type, struct rt_slice path, int64_t zxid)
+{
+	if (path.len > API_SHARED_PATH_BYTES) {
+		put_event(stream, event_name(type), path, zxid);
+		return;
+	}
+	uint64_t number = (uint64_t)zxid * 7 + (uint64_t)stream->at.count;
+	struct api_event *e = &stream->call.api->events[number % API_SHARED_EVENTS];
+	if (e->zxid != zxid || e->type != type || e->path_len != path.len ||
+		memcmp(e->bytes.p, path.p, path.len) != 0) {
+		rt_buf_done(&e->bytes);
+		*e = (struct api_event){ zxid, type, path.len, { .max = SIZE_MAX } };
+		rt_buf_slice(&e->bytes, path);
+		api_put_event(&e->bytes, event_name(type), api_json_event(path, zxid));
+	}
+	rt_buf_put(&stream->text, e->bytes.p + path.len, e->bytes.len - path.len);
+}
+
 static void on_event(struct call *call, int32_t type, struct rt_slice path, int64_t zxid)
 {
 	struct stream_call *stream = stream_of(call);
+	if (type == WIRE_EVENT_REFUSED) {
+		end_refused(stream);
+		return;
+	}
 	if (zxid < 0) {
 		stream->missed = true;
+		if (stream->is_live) {
+			put_reset(stream);
+			flush_text(stream);
+		}
 		return;
 	}
 	stream->at =
@@ -99,11 +141,9 @@ static void on_event(struct call *call, int32_t type, struct rt_slice path, int6
 		return;
 	put_reset(stream);
 	rt_buf_fmt(&stream->text, "id: %lld-%lld\n", (long long)zxid, (long long)stream->at.count);
-	put_event(stream, event_name(type), path, zxid);
+	put_change(stream, type, path, zxid);
 	flush_text(stream);
 }
-
-static call_step_fn send_heartbeat, end_stream;
 
 /* An id without data is no event, but moves a quiet client's Last-Event-ID along with the history. */
 static void on_heartbeat(struct call *call, struct reply *reply)
@@ -157,6 +197,7 @@ static void on_live(struct call *call, struct reply *reply)
 	rt_buf_fmt(&stream->text, "id: %lld\n", (long long)reply->zxid);
 	put_event(stream, "ready", rt_slice_str(call->path), reply->zxid);
 	flush_text(stream);
+	stream->is_live = true;
 	call->on_stop = stop_stream;
 	call_set_timer(call, HEARTBEAT_MS, send_heartbeat);
 }

@@ -31,6 +31,17 @@
 #define API_HASH_BYTES 16
 #define API_STREAM_BACKLOG_BYTES (64u << 10) /* above it, a stream waits for its client */
 
+#define API_SHARED_EVENTS 512u
+#define API_SHARED_PATH_BYTES 4096u
+
+/* An event that was recently sent to a stream. */
+struct api_event {
+	int64_t zxid;
+	int32_t type;
+	uint32_t path_len;
+	struct rt_buf bytes; /* the path, and then the text */
+};
+
 struct api {
 	struct http_server *server;
 	struct event_base *base;
@@ -44,6 +55,7 @@ struct api {
 	struct rt_list calls;
 	bool caught_up; /* a sync has passed since this member last dropped a connection */
 	int64_t zxid;   /* the newest that a reply has shown */
+	struct api_event events[API_SHARED_EVENTS];
 };
 
 struct reply {

@@ -222,6 +222,7 @@ paths:
       description: |
         The node need not exist. Each event's name is the `type` of the Event in its data. `ready` comes once, after
         any events of the past. `reset` says that changes were lost, so whatever was read must be read again.
+        `refused` ends the stream, when the caller may no longer read the node.
 
         A client that reconnects with Last-Event-ID gets every later event exactly once from any member, or `reset` if
         watchHistoryBytes does not reach back so far. A browser's EventSource gives up at any status but 200, so in
@@ -1220,9 +1221,10 @@ components:
       type: object
       required: [type, path]
       properties:
-        type: {enum: [created, changed, deleted, children, ready, reset]}
+        type: {enum: [created, changed, deleted, children, ready, reset, refused]}
         path: {type: string}
-        zxid: {type: integer, description: Absent from a reset.}
+        zxid: {type: integer, description: Absent from a reset and a refusal.}
+        message: {type: string, description: The reason for a refusal.}
     Values: {type: object, additionalProperties: {type: string}}
     Environment:
       type: object

@@ -805,6 +805,12 @@ int pando_watch_add(struct pando_watch *watch, const char *path, bool recursive,
 int pando_watch_add_async(struct pando_watch *watch, const char *path, bool recursive,
 	int timeout_ms, pando_done_fn *done, void *arg);
 
+/* A watch is silent while the client may not read its node. Once it may again, a one-shot watch fires if it has missed a
+ * change, and a persistent one is told as after a reconnect. To hear of the loss itself, call this before you set a
+ * persistent watch. Then pandod has `fn` called, with the watch's `arg` and PANDO_EVENT_MISSED, whenever a change of the
+ * roles or of the node's ACL leaves it unreadable. The watch stays set. */
+void pando_watch_on_refusal(struct pando_watch *watch, pando_watch_fn *fn);
+
 /* Cancels and frees the watch; its callback is not called again. If the callback is running on another thread, the call
  * waits for it to return, so do not hold a lock that the callback takes. It may be called from any of the client's
  * callbacks, including the watch's own. NULL is fine. */

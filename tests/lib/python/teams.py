@@ -3,9 +3,12 @@
 import json
 
 import web
-from accounts import basic
+from accounts import basic, client
 from consul_cluster import b64
 from roles import SETTINGS, run_as
+from zkwire import buf, i32
+
+WORD = 1091
 
 
 class TeamServer:
@@ -18,6 +21,12 @@ class TeamServer:
         out = run_as(self.t, self.server.hosts, line, status, who and "digest:" + who)
         self.t.ok(all(text in out for text in texts), "%s: %r lacks one of %r" % (line, out, texts))
         return out
+
+    def watched(self):
+        """The paths that somebody watches. It needs wchp on the whitelist."""
+        with client(self.server, "root:secret") as root:
+            root.send_frame(i32(7) + i32(WORD) + buf(b"wchp"))
+            return root.recv_frame().decode(errors="replace")
 
     def team(self, name):
         line, = [one for one in self.run("-o json team add " + name).splitlines() if '"password"' in one]

@@ -12,6 +12,7 @@ struct news {
 	struct news *next;
 	enum pando_event_type type;
 	int64_t zxid;
+	bool is_refusal;
 	char path[];
 };
 
@@ -21,16 +22,18 @@ struct stream {
 	int n;
 };
 
-static void on_event(struct pando *c, const struct pando_event *e, void *arg)
+static void add_news(struct stream *s, const struct pando_event *e, bool is_refusal)
 {
-	struct stream *s = arg;
 	size_t len = strlen(e->path) + 1;
 	struct news *n = rt_alloc(sizeof *n + len);
-	*n = (struct news){ .type = e->type, .zxid = e->zxid };
+	*n = (struct news){ .type = e->type, .zxid = e->zxid, .is_refusal = is_refusal };
 	memcpy(n->path, e->path, len);
 	*s->end = n;
 	s->end = &n->next;
 }
+
+static void on_event(struct pando *, const struct pando_event *e, void *s) { add_news(s, e, false); }
+static void on_refusal(struct pando *, const struct pando_event *e, void *s) { add_news(s, e, true); }
 
 /* Its data as they are now, for -v: they may be newer than the event. */
 static struct ask *read_data(struct app *a, const struct news *n)
@@ -72,6 +75,8 @@ static int set_watches(struct app *a, const struct call *c, struct stream *s)
 		struct pando_watch *w = pando_watch_new(a->main.client, on_event, s);
 		struct ask *k = ask_new();
 		s->watches[s->n] = w;
+		if (w != NULL)
+			pando_watch_on_refusal(w, on_refusal);
 		r = ask_wait(a, k, pando_watch_add_async(w, path, call_has(c, 'r'), 0, ask_done, k),
 			path);
 		ask_free(k);
@@ -112,6 +117,14 @@ static int watch(struct app *a, const struct call *c)
 		s.first = n->next;
 		if (s.first == NULL)
 			s.end = &s.first;
+		if (n->is_refusal) {
+			r = app_fail(a, NOT_ALLOWED,
+				"%s: you may no longer read it, so the watch has ended; see `acl get` and "
+				"`access test`",
+				n->path);
+			rt_free(n);
+			continue;
+		}
 		if (call_has(c, OPT_COALESCE) && s.first != NULL && n->type != PANDO_EVENT_ENDED) {
 			rt_free(n);
 			continue;
