@@ -547,6 +547,7 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 			h.kind == DISK_ENTRY_KIND_NUMBERED_REQUEST ? &q.number : NULL,
 			rt_slice_of(r.p, rt_left(&r)), e->origin);
 	}
+	keyspaces_hand_over_leases(&c);
 	quota_settle(&c);
 	provenance_end(&c);
 	ASSERT(s->undo_count == 0);

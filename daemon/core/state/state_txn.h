@@ -14,8 +14,9 @@ struct txn_budget {
 	uint32_t bytes;
 	uint64_t auth_bytes;
 	uint64_t old_data_bytes;
-	struct acl_memo acls; /* no node's ACL is freed before the multi's end */
-	bool is_small;        /* see SMALL in keys.def */
+	struct acl_memo acls;   /* no node's ACL is freed before the multi's end */
+	bool is_small;          /* see SMALL in keys.def */
+	bool met_foreign_lease; /* which refused the caller's roles */
 };
 
 /* What the request may use of that limit. */

@@ -58,6 +58,9 @@ static const struct etcd_status of_keys[] = {
 		"budget; ask for fewer values, or raise memoryBudgetBytes" },
 	[KEYS_STATUS_LEASE_FULL] = { GRPC_RESOURCE_EXHAUSTED,
 		"pando: a lease may have at most 100000 keys with 32 MiB of paths; use more leases" },
+	[KEYS_STATUS_FOREIGN_LEASE] = { GRPC_PERMISSION_DENIED,
+		"pando: permission denied: this lease has no key, and belongs to other roles; share a role "
+		"with its creator, or have that attach a key which you may write" },
 	[KEYS_STATUS_PAST_IN_WRITE] = { GRPC_INVALID_ARGUMENT,
 		"pando: a transaction that can write cannot read a past revision; read it separately" },
 	[KEYS_STATUS_ROOT_OPEN] = { GRPC_FAILED_PRECONDITION,

@@ -58,9 +58,17 @@ static bool may_read_node(struct key_pass *pass, const struct znode *n)
 		       pass_node_permits(pass, access, n, POLICY_WRITE_RIGHTS));
 }
 
+/* As for a renewal, one key says whose a session is. etcd lets everybody see its leases' ids and times. */
 static bool admits(struct key_pass *pass, int64_t id)
 {
-	return keyspace_lease_admits(pass->ks, id, conn_caller(pass->s, pass->c));
+	struct keyspace_scan scan;
+	keyspace_scan_lease(pass->ks, id, NULL, &scan);
+	if (scan.left == 0 || pass->space->dialect == KEYS_DIALECT_ETCD)
+		return keyspace_lease_admits(pass->ks, id, conn_caller(pass->s, pass->c));
+	struct keys_span key = { .key = keyspace_key(keyspace_scan_next(&scan)) };
+	struct rt_slice path = pass_path(pass, key);
+	return pass_node_permits(pass, conn_access(pass->s, pass->c, WIRE_PERM_WRITE, path),
+		state_find(pass->view, path), WIRE_PERM_WRITE);
 }
 
 static enum key_outcome list_leases(struct lease_read *read, struct key_pass *pass)

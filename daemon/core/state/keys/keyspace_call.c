@@ -142,6 +142,9 @@ int call_run(const struct op_context *c, struct write *w, const struct keys_spac
 		outcome = run(&call, request);
 	if (outcome != ZK_OK && call.budget.is_small)
 		outcome = outcome_of_small(c, outcome);
+	if (outcome == ZK_NO_AUTH && call.budget.met_foreign_lease &&
+		space->dialect == KEYS_DIALECT_ETCD && c->level >= DISK_GUARD_LEVEL)
+		outcome = KEYS_STATUS_FOREIGN_LEASE;
 	txn_end(c, &start, outcome == ZK_OK);
 	if (outcome != ZK_OK && call.has_created) {
 		keyspace_drop_last(s);

@@ -50,6 +50,8 @@ write_fn op_keys_attributes;
 write_fn op_keys_write, op_keys_compact, op_keys_open, op_keys_grant, op_keys_revoke, op_keys_renew;
 /* keyspace_lease.c: ends the lease, unless it has been renewed since. */
 void keyspace_expire_lease(const struct op_context *c, const struct disk_entry_lease_expire *q);
+/* keyspace_lease.c: ends an entry. Each lease that it has emptied comes to admit its caller's roles. */
+void keyspaces_hand_over_leases(const struct op_context *c);
 /* keyspace_prune.c: applies a PRUNE. */
 void keyspaces_prune(const struct op_context *c);
 /* keyspace_request.c: adds a KEYS_WRITE to *sum. False if it is malformed. */

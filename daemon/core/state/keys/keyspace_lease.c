@@ -3,7 +3,8 @@
  * L1  an end never fails, so whatever it has to do was limited when the keys were attached
  * L2  only somebody who may write all of a lease's keys can add one, so nobody else can lock its holder out
  * L3  callers who may only read have a share of etcd's leases, and can neither use up nor revoke those of writers
- * L4  until a lease has a key that says whose it is, it is for those who share a role with its creator */
+ * L4  until a lease has a key that says whose it is, it is for those who share a role with its creator, or
+ *     with a caller who has removed its last key, and so could have revoked it */
 #include "daemon/core/state/keys/keyspace_int.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
@@ -88,6 +89,8 @@ static int permit_use(const struct op_context *c, const struct lease *l)
 	if (keyspace_lease_admits(l->keyspace, l->id, c->caller)) /* L4 */
 		return ZK_OK;
 	provenance_failure(c, WIRE_OP_SET_DATA, keyspace_feed_path(c, l->node), ZK_NO_AUTH);
+	if (c->budget != NULL)
+		c->budget->met_foreign_lease = true;
 	return ZK_NO_AUTH;
 }
 
@@ -543,6 +546,42 @@ static void put_roles(
 	access_put_roles_within(c->caller, by_reader ? POLICY_NODE_RIGHTS : POLICY_WRITE_RIGHTS,
 		ks->stored.root, &names);
 	RT_PUT(out, keys_lease_roles, names.len > 0 ? rt_buf_view(&names) : rt_slice_str(""));
+}
+
+/* The roles are the end of the stored record. */
+static void hand_over(const struct op_context *c, const struct lease *l)
+{
+	const struct znode *n = tree_at(c->s, l->node);
+	struct keys_lease_roles roles;
+	(void)origin_of(n, &roles);
+	AUTO(rt_buf_done) struct rt_buf names = { .max = SIZE_MAX };
+	rt_buf_slice(&names, roles.names);
+	access_put_roles_within(c->caller, POLICY_WRITE_RIGHTS, l->keyspace->stored.root, &names);
+	if (names.len == roles.names.len)
+		return;
+	AUTO(rt_buf_done) struct rt_buf data = { .max = SIZE_MAX };
+	rt_buf_put(&data, znode_data(n).p, znode_data(n).len - keys_lease_roles_size(&roles));
+	RT_PUT(&data, keys_lease_roles, rt_buf_view(&names));
+	rt_blob_unref(op_set_node(c, l->node, keyspace_feed_path(c, l->node), rt_buf_view(&data),
+		op_next_written(c, n).version));
+}
+
+void keyspaces_hand_over_leases(const struct op_context *c)
+{
+	struct keyspaces *all = c->s->keyspaces;
+	if (all == NULL || all->emptied.len == 0)
+		return;
+	for (size_t at = 0; c->level >= DISK_GUARD_LEVEL && at < all->emptied.len;
+		at += sizeof(struct lease_ref)) {
+		struct lease_ref ref;
+		memcpy(&ref, all->emptied.p + at, sizeof ref);
+		const struct keyspace *ks = keyspace_at(c->s, ref.keyspace);
+		const struct lease *l = ks != NULL ? lease_find(ks, ref.id) : NULL;
+		if (l != NULL && !keyspace_lease_admits(ks, l->id, c->caller))
+			hand_over(c, l);
+	}
+	rt_buf_done(&all->emptied);
+	rt_buf_init(&all->emptied, SIZE_MAX);
 }
 
 static int add_lease(struct keys_call *call, const struct keys_stored_lease *stored, bool by_reader)

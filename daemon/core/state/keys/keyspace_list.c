@@ -30,6 +30,7 @@ struct keyspaces *keyspaces_of(struct state *s)
 	rt_buf_init(&all->key, SIZE_MAX);
 	rt_buf_init(&all->path, SIZE_MAX);
 	rt_buf_init(&all->answer, SIZE_MAX);
+	rt_buf_init(&all->emptied, SIZE_MAX);
 	rt_list_init(&all->renewed);
 	return all;
 }
@@ -76,6 +77,7 @@ void keyspaces_free(struct state *s)
 	rt_buf_done(&all->key);
 	rt_buf_done(&all->path);
 	rt_buf_done(&all->answer);
+	rt_buf_done(&all->emptied);
 	rt_heap_done(&all->deadlines);
 	rt_free(all);
 	s->keyspaces = NULL;

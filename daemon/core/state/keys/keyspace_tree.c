@@ -86,6 +86,9 @@ static void count_in_lease(const struct keyspace *ks, const struct znode *n, int
 	ASSERT(l != NULL); /* K2: a key's lease exists */
 	l->keys += (uint32_t)sign;
 	l->key_bytes += (uint64_t)sign * lease_key_bytes(l, n->parent, znode_name(n).len);
+	struct lease_ref ref = { .keyspace = ks->id, .id = id };
+	if (l->keys == 0)
+		rt_buf_put(&ks->state->keyspaces->emptied, &ref, sizeof ref);
 }
 
 static void follow_key(struct keyspace *ks, const struct znode *n, const struct rt_blob *before,
