@@ -7,5 +7,6 @@ if not with_programs
 endif
 # Apart from the rest, which the pure modules link.
 values_deps = [text_dep, dependency('libcrypto')]
-values_lib = static_library('pando_values', 'base64.c', 'duration.c', 'key_spelling.c', dependencies: values_deps)
+values_lib = static_library('pando_values', 'base64.c', 'duration.c', 'json_indent.c', 'key_spelling.c',
+  dependencies: values_deps)
 values_dep = declare_dependency(link_with: values_lib, dependencies: values_deps)

@@ -46,14 +46,14 @@ static void serve_leader(struct http_request *req, void *arg)
 	}
 	struct peers peers = list_peers(arg);
 	json_decref(peers.all);
-	http_reply_json(req, 200, peers.leader);
+	consul_reply_json(req, peers.leader);
 }
 
 static void serve_peers(struct http_request *req, void *arg)
 {
 	struct peers peers = list_peers(arg);
 	json_decref(peers.leader);
-	http_reply_json(req, 200, peers.all);
+	consul_reply_json(req, peers.all);
 }
 
 /* Typed clients, such as Orbitz's, require these fields. They have a live member's values, though nothing gossips. */
@@ -106,7 +106,7 @@ static void serve_self(struct http_request *req, void *arg)
 	add_gossip_fields(member);
 	os_json_set(self, "Config", config);
 	os_json_set(self, "Member", member);
-	http_reply_json(req, 200, self);
+	consul_reply_json(req, self);
 }
 
 static void reply_services(struct consul_call *call)

@@ -15,6 +15,7 @@
 #define DEFAULT_WAIT_MS 300000
 #define MAX_WAIT_MS 600000
 #define SLOW_MS 250
+#define PRETTY_WIDTH 4
 #define BEARER "Bearer "
 #define TOKEN_USER "token:"
 #define TEXT "text/plain; charset=utf-8"
@@ -99,6 +100,8 @@ static void on_drain(struct http_request *req, void *arg)
 
 void consul_reply_body(struct consul_call *call, int status, const char *type)
 {
+	if (type != NULL && strcmp(type, CONSUL_JSON) == 0 && consul_has(call, "pretty"))
+		call->out.indent.width = PRETTY_WIDTH;
 	if (call->out.text.overflow) {
 		consul_refuse(call, 500,
 			"The reply is too large for httpMaxBufferBytes; ask for a longer prefix%s",
@@ -118,6 +121,19 @@ void consul_reply(struct consul_call *call, int status, const char *type, struct
 	port_body_done(&call->out);
 	call->out.text = *body;
 	consul_reply_body(call, status, type);
+}
+
+void consul_reply_json(struct http_request *req, json_t *value)
+{
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf pretty = { .max = SIZE_MAX };
+	os_json_write(value, OS_JSON_UTF8, &text);
+	struct rt_buf *out = http_query(req, "pretty") != NULL ? &pretty : &text;
+	if (out == &pretty)
+		json_indent(
+			&(struct json_indent){ .width = PRETTY_WIDTH }, rt_buf_view(&text), out);
+	rt_buf_char(out, '\n');
+	http_reply(req, 200, CONSUL_JSON, rt_buf_view(out));
 }
 
 void consul_reply_bool(struct consul_call *call, bool value)

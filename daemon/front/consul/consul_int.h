@@ -89,6 +89,8 @@ void consul_set_index(struct consul_call *call, int64_t index);
 void consul_reply(struct consul_call *call, int status, const char *type, struct rt_buf *body);
 /* Replies with call->out. If that is long, the call lasts until it has been sent. */
 void consul_reply_body(struct consul_call *call, int status, const char *type);
+/* Finishes a request that has no call. It takes over the value. */
+void consul_reply_json(struct http_request *req, json_t *value);
 void consul_reply_bool(struct consul_call *call, bool value);
 void consul_reply_error(struct consul_call *call, const struct consul_error *error);
 __attribute__((format(printf, 3, 4))) void consul_refuse(

@@ -9,6 +9,7 @@
 
 #include "common/text/base64.h"
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define COPIED_BYTES 2048u /* a shorter value or loan is cheaper to copy than to refer to */
@@ -411,17 +412,31 @@ static bool measure(const struct port_body *body, uint64_t *ret_bytes)
 	return true;
 }
 
+/* Takes the next piece of the reply, which lies in `piece` or in `room`. */
+static struct rt_slice next_piece(
+	struct port_body *body, uint8_t piece[PIECE_BYTES], struct rt_buf *room)
+{
+	struct rt_slice text = rt_slice_of(piece, port_body_read(body, piece, PIECE_BYTES));
+	if (body->indent.width == 0)
+		return text;
+	json_indent(&body->indent, text, room);
+	if (port_body_bytes(body) == 0)
+		rt_buf_char(room, '\n');
+	return rt_buf_view(room);
+}
+
 bool port_body_reply(
 	struct port_body *body, struct http_request *req, int status, const char *content_type)
 {
 	uint8_t piece[PIECE_BYTES];
-	struct rt_slice first = rt_slice_of(piece, port_body_read(body, piece, sizeof piece));
+	AUTO(rt_buf_done) struct rt_buf room = { .max = SIZE_MAX };
+	struct rt_slice first = next_piece(body, piece, &room);
 	if (port_body_bytes(body) == 0) {
 		http_reply(req, status, content_type, first);
 		return true;
 	}
 	uint64_t rest;
-	if (http_wants_length(req) && measure(body, &rest))
+	if (http_wants_length(req) && body->indent.width == 0 && measure(body, &rest))
 		http_stream_begin_sized(req, status, content_type, first.len + (size_t)rest);
 	else
 		http_stream_begin_finite(req, status, content_type);
@@ -432,8 +447,8 @@ bool port_body_reply(
 bool port_body_stream(struct port_body *body, struct http_request *req)
 {
 	uint8_t piece[PIECE_BYTES];
+	AUTO(rt_buf_done) struct rt_buf room = { .max = SIZE_MAX };
 	if (port_body_bytes(body) > 0 && http_stream_backlog(req) < sizeof piece)
-		(void)http_stream_write(
-			req, rt_slice_of(piece, port_body_read(body, piece, sizeof piece)));
+		(void)http_stream_write(req, next_piece(body, piece, &room));
 	return port_body_bytes(body) == 0;
 }

@@ -4,6 +4,7 @@
 #ifndef PANDO_PORT_BODY_H
 #define PANDO_PORT_BODY_H
 
+#include "common/text/json_indent.h"
 #include "daemon/core/state/keys/key_loan.h"
 #include "daemon/net/http/http.h"
 
@@ -23,7 +24,8 @@ struct port_memory {
 struct port_body {
 	/* The end of the queue. The owner appends to this buffer, and may set its maximum size. */
 	struct rt_buf text;
-	size_t owner_bytes; /* that the owner keeps to format records; they count as text */
+	size_t owner_bytes;        /* that the owner keeps to format records; they count as text */
+	struct json_indent indent; /* with a width, port_body_reply sends indented JSON */
 
 	struct rt_list parts, kept;
 	uint64_t parts_bytes;

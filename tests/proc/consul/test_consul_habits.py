@@ -1,5 +1,6 @@
 """What tools and scripts expect of the agent on their host."""
 
+import json
 import re
 import socket
 import subprocess
@@ -27,3 +28,13 @@ def test_a_loop_that_waits_for_the_agent_ends(t):
     with consul_cluster.pandod() as server:
         t.eq([server.consul.status(path) for path in ("/", "/other")], [200, 404], "the root")
         t.ok(re.fullmatch(r"[\d.]+:\d+", server.consul.must("GET", "status/leader")), "the leader's address")
+
+
+def test_pretty(t):
+    with consul_cluster.pandod() as server:
+        for number in range(300):
+            server.consul.must("PUT", "kv/app/%d%%22,%%5C{" % number, b"x" * 300)
+        server.consul.session()
+        for path in "kv/app/?recurse&", "kv/?keys&", "session/list?", "session/node/none?", "agent/self?":
+            plain, pretty = (server.consul.get("/v1/" + path + word) for word in ("", "pretty"))
+            t.eq(pretty.body.decode(), json.dumps(plain.json, indent=4) + "\n", path)
