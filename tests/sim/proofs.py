@@ -229,6 +229,10 @@ INVARIANTS = {
          EXPIRY, "if (!t->here || t->silent)", "if (true)"),
         (ANY, "could end session", "a session's own member is not asked about it"),
     ],
+    "A client takes anything": [
+        (ANY, "without contact", "contact is checked only when a turn begins", "daemon/core/replica/replica_shard.c",
+         "\tsrv_check_contact(sh->srv, r->hooks.now_us(r->arg), atomic_load(&r->contact_ms));\n", ""),
+    ],
     "The leader proposes a session's expiry": [
         (scenario("lost-answers"), "outlasts its client", "expiry: heartbeats alone renew a member's contact",
          "daemon/core/raft/raft_contact.c", "!is_late && r->now_ms >= p->denied_until_ms", "true"),

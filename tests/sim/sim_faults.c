@@ -545,7 +545,9 @@ static void act(struct sim *sim, enum fault fault)
 		damage(sim, s);
 		break;
 	case FAULT_PAUSE:
-		if (s->up)
+		if (s->up && some_us % 3 == 0)
+			s->slow_write_ms = some_us / MS;
+		else if (s->up)
 			server_pause(s, some_us);
 		break;
 	case FAULT_CUT:

@@ -37,6 +37,25 @@ void promises_note_reply(struct sim_conn *conn, int32_t xid)
 	tap->pending.len -= sizeof *pending;
 }
 
+/* A client takes any frame as such a promise. The member cannot have heard of a quorum since this turn began. */
+void promises_check_write(const struct inproc_client *client, int64_t began_ms)
+{
+	struct sim_server *s = client->p->config.arg;
+	if (s->p->replica.contact_ms == INT64_MAX || srv_finished(client->conn))
+		return;
+	int64_t silent_ms = began_ms - server_clock_ms(s, s->sim->now_us);
+	rt_list_each (&s->conns, it, next) {
+		const struct sim_conn *c = rt_list_entry(it, struct sim_conn, link);
+		if (c->there != client || !c->tap.open || c->tap.is_read_only)
+			continue;
+		const struct check_session *x = check_session(s->sim, c->tap.session_id);
+		if (x != NULL && silent_ms > x->timeout_ms / 3)
+			sim_fail(s->sim,
+				"server %u writes to session %llx after %lld ms without contact",
+				s->id, (unsigned long long)c->tap.session_id, (long long)silent_ms);
+	}
+}
+
 /* No report or batch is on its way between its threads. */
 static bool is_at_rest(const struct inproc *p)
 {

@@ -434,6 +434,8 @@ static bool client_flush(struct inproc *p, struct inproc_client *c)
 		if (!c->reads)
 			c->window_bytes -= n;
 		srv_output_sent(s, c->conn, n);
+		p->now_ms += p->next_write_ms;
+		p->next_write_ms = 0;
 		if (p->bytes_per_ms > 0) {
 			p->now_ms += (int64_t)((p->bytes_in_ms + n) / p->bytes_per_ms);
 			p->bytes_in_ms = (p->bytes_in_ms + n) % p->bytes_per_ms;
@@ -464,11 +466,14 @@ static bool hook_flush(struct replica_shard *sh, bool is_inline, uint32_t watche
 	if (watchers != SRV_ALL_WATCHERS)
 		watchers = (watchers + 31) / 32; /* so that a few clients are a crowd */
 	uint32_t internal_watchers = watchers;
+	int64_t began_ms = p->now_ms;
 	struct srv_conn *dirty;
 	while ((dirty = srv_next_due(sh->srv, &watchers)) != NULL ||
 		(dirty = srv_next_due_internal(sh->srv, &internal_watchers)) != NULL) {
 		struct inproc_client *c = srv_conn_user(dirty);
 		bool was_reading = c->want_read;
+		if (p->on_write != NULL && srv_output(dirty).len > 0)
+			p->on_write(c, began_ms);
 		p->did |= client_flush(p, c);
 		is_all = is_all && !c->want_write && c->want_read == was_reading;
 	}
