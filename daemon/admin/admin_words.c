@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "config.h"
+#include "daemon/admin/admin_commands_int.h"
 #include "daemon/admin/admin_standing.h"
 #include "daemon/base/member.h"
 #include "daemon/os/os_clock.h"
@@ -346,6 +347,21 @@ static void dump_line(void *arg, int64_t session_id, const struct rt_slice *path
 	rt_buf_char(&dump->lines, '\n');
 }
 
+/* zk-shell reads these lines to find the host of an ephemeral node. */
+static void put_addresses(const struct admin_report *r, struct rt_buf *out)
+{
+	rt_buf_str(out, "Connections dump:\n");
+	for (uint32_t i = 0; i < r->shard_count; i++) {
+		struct srv_conn_info c;
+		for (size_t at = 0; at + sizeof c <= r->lines[i].len; at += sizeof c) {
+			memcpy(&c, r->lines[i].p + at, sizeof c);
+			if (c.session_id != 0 && viewer_sees_session(r->viewer, r->state, c.session_id))
+				rt_buf_fmt(out, "\tip: /%s sessionId: 0x%llx\n", c.peer.name,
+					(unsigned long long)c.session_id);
+		}
+	}
+}
+
 static void print_dump(const struct admin_report *r, struct rt_buf *out)
 {
 	struct dump dump = { .report = r };
@@ -360,6 +376,7 @@ static void print_dump(const struct admin_report *r, struct rt_buf *out)
 	rt_buf_slice(out, rt_buf_view(&dump.lines));
 	out->overflow = out->overflow || dump.lines.overflow;
 	rt_buf_done(&dump.lines);
+	put_addresses(r, out);
 }
 
 static bool put_old_password(void *arg, const struct state_session_info *info)
@@ -419,7 +436,7 @@ static const struct word words[] = {
 	{ "wchs", WORD_GATHER, false, NULL, print_wchs },
 	{ "wchc", WORD_GATHER, false, words_part_watches, print_wchc },
 	{ "wchp", WORD_GATHER, false, words_part_watches, print_wchp },
-	{ "dump", WORD_GATHER, false, NULL, print_dump },
+	{ "dump", WORD_GATHER, false, part_connections, print_dump },
 	{ "oldp", WORD_GATHER, false, NULL, print_oldp },
 	{ "hash", WORD_GATHER, false, NULL, print_hash },
 	{ "mntr", WORD_GATHER, false, NULL, print_mntr },

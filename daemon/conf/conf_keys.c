@@ -458,6 +458,8 @@ static const struct run_conf_key table[] = {
 	IDLE("maxResponseCacheSize", NULL, NULL, JAVA),
 	IDLE("maxGetChildrenResponseCacheSize", NULL, NULL, JAVA),
 	IDLE("intBufferStartingSizeBytes", NULL, NULL, JAVA),
+	IDLE("multiRead.maxOps", NULL, NULL, "maxReplyBytes limits a multiRead"),
+	IDLE("multiRead.maxResponseBytes", NULL, NULL, "maxReplyBytes limits a multiRead"),
 	IDLE("largeRequestMaxBytes", NULL, NULL,
 		"requests in flight are limited by globalOutstandingLimit and "
 		"maxOutstandingPerConnection"),

@@ -23,10 +23,10 @@ OPTIONS = {"outage": 20}  # without a quorum
 pytestmark = [pytest.mark.apps, pytest.mark.gate(stage="apps")]
 
 
-
 def consul(member, *words):
     """(exit status, standard output)"""
-    done = subprocess.run([consul_cluster.program(), *words], env=environment(member), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+    done = subprocess.run([consul_cluster.program(), *words], env=environment(member), stdin=subprocess.DEVNULL,
+                          stdout=subprocess.PIPE,
                           text=True, timeout=PATIENCE, check=False)
     return done.returncode, done.stdout
 
@@ -133,7 +133,8 @@ def test_moving_in(t):
         steps = steps.replace("consul1:8500", old.consul.address).replace("zk1:8500", server.consul.address)
         t.eq(re.findall(r"\w+:8500", steps), [], "other addresses in the guide")
         subprocess.run(["bash", "-ec", steps], cwd=server.folder, check=True, stdout=subprocess.DEVNULL,
-                       env={**environment(server), "PATH": "%s:%s" % (consul_cluster.program().parent, os.environ["PATH"])})
+                       env={**environment(server),
+                            "PATH": "%s:%s" % (consul_cluster.program().parent, os.environ["PATH"])})
         exports = [json.loads(consul(one, "kv", "export")[1]) for one in (server, old)]
         t.eq((exports[0], len(exports[0])), (exports[1], 3), "the keys")
 

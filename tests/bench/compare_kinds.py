@@ -8,6 +8,7 @@ import compare_rows as rows
 import figures
 import jvm
 import pandotest
+import registries
 from ensemble import Ensemble, ZooKeeperMember
 from load import Group
 
@@ -17,7 +18,8 @@ CLASSES = {"zookeeper": pandotest.ZooKeeper, "floor": rows.Floor}
 
 
 def use_default_java() -> None:
-    """From now on ZooKeeper starts as Debian starts it, not as tests want it."""
+    """From now on ZooKeeper is the newest, and starts with Java's defaults, not as tests want it."""
+    jvm.OTHER = jvm.OTHER or str(registries.fetch("zookeeper"))
     jvm.OPTIONS.clear()
     for kind in (pandotest.ZooKeeper, ZooKeeperMember):
         kind.memory, kind.java = None, []

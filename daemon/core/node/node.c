@@ -326,7 +326,7 @@ static void step_received(struct node *n, const struct node_event *ev)
 	if (peer_header_decode(&r, &h) != 0 || h.from != ev->peer)
 		return;
 	links_heard(n, h.from, h.kind, r);
-	if (h.kind == PEER_MESSAGE_VOTE && n->claims.unconfirmed) /* K4 */
+	if ((h.kind == PEER_MESSAGE_VOTE || h.kind == PEER_MESSAGE_READ) && n->claims.unconfirmed) /* K4 */
 		return;
 	if (h.kind < PEER_MESSAGE_FORWARD) {
 		if (n->leads && h.term == n->now.term && members_defer_resync(n, &h, r))

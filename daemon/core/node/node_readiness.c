@@ -233,6 +233,10 @@ static const char *why_not(const struct node *n)
 	if (n->readiness.fell_behind)
 		return "this server has fallen behind the others; check whether its disk is full or hangs, and its "
 		       "link to the leader";
+	if (!n->readiness.current && !n->votes && __builtin_popcountll(n->voters) == 1 &&
+		n->applied >= n->now.leader_committed)
+		return "this server waits for its leader to serve; a restored or imported tree is served once a "
+		       "majority of the members has joined it";
 	if (!n->arrived || !n->readiness.current)
 		return "this server has just started and is catching up with the leader";
 	return NULL;

@@ -221,6 +221,10 @@ bool access_answers(const struct op_context *c, struct write *w, struct access *
 {
 	struct rt_slice path = w->q.path;
 	w->access = room;
+	if (quota_is_for_root(c, w)) {
+		w->err = ZK_BAD_ARGUMENTS;
+		return true;
+	}
 	if (purges_forbid(c, w) || quota_forbids(c, w)) {
 		w->err = ZK_NO_AUTH;
 		return true;

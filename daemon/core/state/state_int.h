@@ -635,6 +635,8 @@ void provenance_new_acl(const struct op_context *c, struct change_past *past, ui
 /* Judges a write by the client's roles, and performs one that changes the policy. True when w->err is its
  * answer; false when it is still to be done. `room` holds w->access. */
 bool access_answers(const struct op_context *c, struct write *w, struct access *room);
+/* Whether the write would give the root a quota. */
+bool quota_is_for_root(const struct op_context *c, const struct write *w);
 /* Whether the write would change a quota on keys without the admin right on them. */
 bool quota_forbids(const struct op_context *c, const struct write *w);
 /* Decodes the entry's caller, as its feature version knows it. */

@@ -170,6 +170,16 @@ static bool limits_future_keyspace(const struct op_context *c, struct rt_slice t
 }
 
 /* As in ZooKeeper, QUOTA_ROOT is open to all, which must not let a stranger freeze a keyspace. */
+bool quota_is_for_root(const struct op_context *c, const struct write *w)
+{
+	if (c->level < DISK_GUARD_LEVEL || (!rt_slice_is(w->q.path, QUOTA_OF_ROOT) &&
+						   !rt_slice_is(w->q.path, QUOTA_ROOT "/" STATS_NAME)))
+		return false;
+	if (op_creates(w->op))
+		return (w->q.create.flags & WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL) == 0;
+	return w->op == WIRE_OP_SET_DATA && tree_find(c->s, w->q.path) != 0;
+}
+
 bool quota_forbids(const struct op_context *c, const struct write *w)
 {
 	const size_t skip = strlen(QUOTA_ROOT);

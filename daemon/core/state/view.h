@@ -116,6 +116,8 @@ struct rt_slice state_accounts(const struct state *s);
 bool state_change_is_accounts(const struct change *ch);
 
 #define QUOTA_ROOT "/zookeeper/quota"
+/* ZooKeeper 3.10 refuses to write this node, and earlier releases cannot start with it. */
+#define QUOTA_OF_ROOT QUOTA_ROOT "/zookeeper_limits"
 
 /* The purges of the history, as a run of disk_history_purge; null if there has been none. */
 #define PURGES_PATH "/zookeeper/purges"

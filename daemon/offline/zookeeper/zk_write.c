@@ -83,6 +83,8 @@ static int collect_acl(void *arg, struct rt_slice path, const struct znode *n)
 static int write_node(void *arg, struct rt_slice path, const struct znode *n)
 {
 	struct writer *w = arg;
+	if (path_is_within(path, rt_slice_str(QUOTA_OF_ROOT)))
+		return 0;
 	struct state_node node;
 	state_node_describe(w->state, n, &node);
 	struct zookeeper_node stored = { node.data, node.acl, zk_stat_of(&node) };

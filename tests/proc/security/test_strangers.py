@@ -29,7 +29,7 @@ def test_dump_follows_acls(t):
             owner.must("create", "/shut/inner", b"")
             for path in "/open", "/shut/inner/secret":
                 owner.must("create", path, b"", flags=zkwire.EPHEMERAL)
-            t.eq(sorted(line.strip() for line in server.word("dump").splitlines() if "/" in line), shown, "dump")
+            t.eq(sorted(line.strip() for line in server.word("dump").splitlines() if "\t/" in line), shown, "dump")
             t.eq(sorted(sum(http.command("dump")["session_id_to_ephemeral_paths"].values(), [])), shown, "over HTTP")
             t.eq(sorted(path for session in http.command("sessions")["sessions"] for path in session["ephemerals"]),
                  shown, "the page's sessions")

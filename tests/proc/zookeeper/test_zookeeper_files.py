@@ -18,11 +18,26 @@ import pytest
 import command
 import ensemble
 import pandotest
+import web
 import zkfiles
 from command import TOOL
 from pandotest import wait_until
 from zkfiles import CONTAINER, TTL, History, differences, read_tree
-from zkwire import ALL, EPHEMERAL, NOAUTH, NONODE, OPEN_ACL, OPS, READ, SEQUENTIAL, acl_list, buf, i32, text
+from zkwire import (
+    ALL,
+    BADARGUMENTS,
+    EPHEMERAL,
+    NOAUTH,
+    NONODE,
+    OPEN_ACL,
+    OPS,
+    READ,
+    SEQUENTIAL,
+    acl_list,
+    buf,
+    i32,
+    text,
+)
 
 SESSION = 0x0100000012340000
 YEAR = 365 * 86400 * 1000
@@ -598,6 +613,9 @@ def test_no_election_without_the_importer(t, p):
     h, empty = small()
     settings = {**zkfiles.SETTINGS, "db.autocreate": "false", **ensemble.QUICK_ELECTIONS}
     with ensemble.Ensemble(t.server_class, 7, settings, start=False) as e:
+        ports = {number: web.Port() for number in (1, 2, 3)}
+        for number, port in ports.items():
+            e[number].own["httpAddress"] = port.address
         p.succeeds("--data", e[1].data, "--import-zookeeper", p.source(empty, h.log()))
         e[1].start()
         e[4].start()
@@ -607,6 +625,7 @@ def test_no_election_without_the_importer(t, p):
         e[2].start()
         e[3].start()
         time.sleep(4)  # to catch up; likewise
+        t.eq([ports[number].status("/readyz") for number in (1, 2, 3)], [503] * 3, "nobody is ready")
         e[1].kill9()
         check_that_neither_leads()
         e[1].start()
@@ -618,6 +637,22 @@ def test_no_election_without_the_importer(t, p):
         for number in 1, 4:
             e[number].start()
         wait_until(lambda: all(e[number].probe() for number in (1, 2, 3, 4)), "four of seven to serve")
+
+
+def test_a_quota_for_the_root(t, p):
+    """ZooKeeper 3.10 refuses its nodes, and earlier releases cannot start with its limits."""
+    limits, stats = "/zookeeper/quota/zookeeper_limits", "/zookeeper/quota/zookeeper_stats"
+    h, empty = small()
+    h.commit(h.create(limits, b"count=5"))
+    with p.serving(p.source(empty, h.log())) as server, server.client() as c:
+        t.eq([c.err("set", limits, b"count=6"), c.err("create", stats)], [BADARGUMENTS] * 2, "writes")
+        server.terminate()
+        exported = p.new()
+        p.succeeds("--data", server.data, "--export-zookeeper", exported)
+        with server.start().client() as later:
+            t.eq([later.err("delete", limits), later.err("create", limits)], [0, BADARGUMENTS], "its removal")
+    with p.serving(exported) as copy, copy.client() as c:
+        t.eq(c.must("children", "/zookeeper/quota"), [], "the export")
 
 
 def test_several_imports(t, p):

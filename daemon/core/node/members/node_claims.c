@@ -9,7 +9,8 @@
  * K4  a restored or imported tree is unconfirmed, and not served, until a majority of the configured voters
  *     has joined its ensemble: the operator may have done the same on other members. node_admit.c admits
  *     nobody before that. It is confirmed once that many have the tree and vote. Only this server knows, so until
- *     then it neither hands the lead over nor votes for another, and it gives those votes all at once */
+ *     then it neither hands the lead over nor votes for another, and it gives those votes all at once.
+ *     Nor does it answer a read, so that no other member becomes ready */
 #include "daemon/core/node/node_int.h"
 
 #define REPORT_MS 10000 /* a refused server calls again within a few seconds */

@@ -152,6 +152,8 @@ def wchs_dump(t, s):
         block = text[match.end():] if match else ""
         own = "0x%x:\n\t%s/e\n" % (c.session.id & (1 << 64) - 1, root)
         t.ok(own in block, "dump: this session's ephemeral, %r in %r" % (own, block[:300]))
+        line = "\tip: /%s:%d sessionId: 0x%x\n" % (*c.sock.getsockname(), c.session.id & (1 << 64) - 1)
+        t.ok(line in text.partition("Connections dump:\n")[2], "dump: this session's address, %r" % line)
 
 
 @rule("words: nobody watches", own_server=True)
