@@ -112,6 +112,7 @@ pando_sources = files(
   'pando/lib/cons.c',
   'pando/lib/dispatch.c',
   'pando/lib/four.c',
+  'pando/lib/four_code.c',
   'pando/lib/history/change.c',
   'pando/lib/history/history_query.c',
   'pando/lib/history/line_diff.c',

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "common/text/word_code.h"
 #include "daemon/admin/admin_report.h"
 #include "daemon/admin/admin_viewer.h"
 

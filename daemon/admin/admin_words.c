@@ -151,6 +151,8 @@ static void put_server(const struct admin_report *r, struct rt_buf *out)
 	if (r->consul_fault != NULL)
 		rt_buf_fmt(out, "Consul port unusable: %s\n", r->consul_fault);
 	standing_put_trouble(st, out);
+	if (st->is_empty)
+		rt_buf_str(out, word_code_lines[WORD_CODE_EMPTY]);
 }
 
 static void put_version(const struct admin_report *r, struct rt_buf *out)
@@ -391,6 +393,7 @@ static void print_oldp(const struct admin_report *r, struct rt_buf *out)
 {
 	if (!r->viewer->sees_accounts) {
 		rt_buf_str(out, "oldp is not executed because no role of this caller has the monitor right.\n");
+		rt_buf_str(out, word_code_lines[WORD_CODE_NO_RIGHT]);
 		return;
 	}
 	rt_buf_str(out, "Sessions with an old password:\n");

@@ -213,11 +213,12 @@ void run_standing(struct run *r, struct node_status *ret)
 	node_status_age(ret, run_now_ms());
 }
 
-void run_starting(struct run *r, const char *why)
+void run_starting(struct run *r, const char *why, bool is_empty)
 {
 	pthread_mutex_lock(&r->standing.mutex);
 	r->standing.status =
 		(struct node_status){ .role = NODE_LOOKING, .not_serving = why, .contact_ms = -1 };
+	r->standing.status.is_empty = is_empty;
 	notify_status(&r->standing.status);
 	pthread_mutex_unlock(&r->standing.mutex);
 }

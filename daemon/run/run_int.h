@@ -195,7 +195,7 @@ struct run_early;
 int early_start(struct run *r, struct run_early **ret, struct rt_err *ret_err);
 void early_stop(struct run_early *e);
 /* Before core_start: why this server does not serve yet. Static text. */
-void run_starting(struct run *r, const char *why);
+void run_starting(struct run *r, const char *why, bool is_empty);
 /* Answers a word from that alone. */
 void words_answer_early(struct run *r, struct srv *shard, const struct srv_word *asked,
 	struct say_limiter *refused);

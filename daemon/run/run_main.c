@@ -131,14 +131,14 @@ static int recover(struct run *r, struct rt_err *ret_err)
 {
 	static const char loading[] = "the server is starting: it is loading its data";
 	struct run_early *early;
-	run_starting(r, loading);
+	run_starting(r, loading, false);
 	int rc = early_start(r, &early, ret_err);
 	if (rc != 0)
 		return rc;
 	rc = http_thread_start(r, ret_err);
 	if (rc == 0)
 		rc = peers_open(r, ret_err);
-	run_starting(r, loading); /* it may have waited for its name */
+	run_starting(r, loading, false); /* it may have waited for its name */
 	notify_loading();
 	if (rc == 0)
 		rc = start_recover(&r->data, ret_err);

@@ -91,7 +91,8 @@ int names_await(struct run *r, const char *purpose, const char **inout_host,
 		eventfd_t count;
 		if (n.logged)
 			run_starting(r,
-				"the server is starting: it is waiting for its own name to resolve");
+				"the server is starting: it is waiting for its own name to resolve",
+				false);
 		if (poll(&(struct pollfd){ .fd = n.wake_fd, .events = POLLIN }, 1,
 			    SIGNAL_CHECK_MS) > 0)
 			(void)eventfd_read(n.wake_fd, &count);

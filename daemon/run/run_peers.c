@@ -264,7 +264,7 @@ static int meet(struct run *r, struct rt_err *ret_err)
 	notify_ready();
 	while (!admit_meet(
 		&r->admit, start_may_found(&r->data), run_now_ms(), ensemble_id, &join)) {
-		run_starting(r, admit_waits_for(&r->admit));
+		run_starting(r, admit_waits_for(&r->admit), r->admit.answer != MEET_UNFINISHED);
 		pr_flush(r->pr);
 		pr_wait(r->pr, run_now_ms() + ADMIT_LOOK_MS);
 		if (run_now_ms() >= say_ms) {

@@ -218,13 +218,14 @@ void words_finish(struct run_io *io, struct io_gather *g)
 		report.shard_count = 0;
 	if (hidden && reveals == WORD_REVEALS_ALL)
 		rt_buf_fmt(&out,
-			"%s is not executed because no role of this caller has the monitor right.\n%s",
-			word->name, lists_own ? "Its own sessions:\n" : "");
+			"%s is not executed because no role of this caller has the monitor right.\n%s%s",
+			word->name, word_code_lines[lists_own ? WORD_CODE_OWN_SESSIONS : WORD_CODE_NO_RIGHT],
+			lists_own ? "Its own sessions:\n" : "");
 	else if (lacks_login && reveals == WORD_REVEALS_ALL)
 		rt_buf_fmt(&out,
 			"%s is not executed because it needs a login; use `pando sessions`, or add it "
-			"to 4lw.commands.whitelist.\n",
-			word->name);
+			"to 4lw.commands.whitelist.\n%s",
+			word->name, word_code_lines[WORD_CODE_NO_LOGIN]);
 	if (out.len == 0 || lists_own)
 		words_print(word, &report, &out);
 	for (uint32_t i = 0; i < report.shard_count; i++)

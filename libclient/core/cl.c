@@ -622,7 +622,7 @@ void cl_received(struct cl *cl, uint32_t slot, size_t bytes, int64_t now_ms)
 	if (cl->over || cl->dial.version != link)
 		return;
 	if (!good) {
-		session_lost(cl, "malformed reply");
+		session_lost(cl, PANDO_REASON_CLOSED, "malformed reply");
 		return;
 	}
 	/* Events do not show that the server hears us. But bytes that end within a frame are a
@@ -673,7 +673,7 @@ static void keep_alive(struct cl *cl)
 	if (cl->ping_ms != 0) {
 		if (cl->now_ms >= lease_give_up_ms(cl)) {
 			lease_gave_up(cl);
-			session_lost(cl, "the server stopped responding");
+			session_lost(cl, PANDO_REASON_UNREACHABLE, "the server stopped responding");
 		}
 	} else if (cl->now_ms >= lease_ping_due_ms(cl)) {
 		cl->want_ping = true;
@@ -703,7 +703,7 @@ void cl_probed(struct cl *cl, bool can_write, int64_t now_ms)
 	if (can_write) { /* that one next */
 		cl->order_at = (cl->order_at + cl->config.servers - 1) % cl->config.servers;
 		cl->failures = 0;
-		session_lost(cl, "the server is read-only and another one is writable");
+		session_lost(cl, PANDO_REASON_OTHER, "the server is read-only and another one is writable");
 	}
 }
 

@@ -116,6 +116,7 @@ struct cl_link {
 	bool is_late;    /* it stays open, but the delay is worth reporting */
 	bool declined;   /* the server has given the following reason */
 	const char *why; /* the machine itself gave up the one before, for this reason; else NULL */
+	enum pando_reason reason;
 };
 struct cl_link cl_link(const struct cl *cl, uint32_t slot);
 /* Changes whenever a slot gets another id or becomes late. */

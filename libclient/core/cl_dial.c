@@ -189,20 +189,20 @@ static void enter(struct cl *cl, struct cl_attempt *a, enum attempt_stage stage)
 	cl->dial.due_ms = 0;
 }
 
-void dial_close(struct cl *cl, struct cl_attempt *a, const char *why)
+void dial_close(struct cl *cl, struct cl_attempt *a, enum pando_reason reason, const char *why)
 {
 	if (a->stage == ATTEMPT_FREE)
 		return;
 	a->stage = ATTEMPT_FREE;
 	a->link =
-		(struct cl_link){ .id = ++cl->dial.version, .server = a->link.server, .why = why };
+		(struct cl_link){ .id = ++cl->dial.version, .server = a->link.server, .why = why, .reason = reason };
 	cl->dial.due_ms = 0;
 }
 
 void dial_close_all(struct cl *cl)
 {
 	each_attempt (cl, a)
-		dial_close(cl, a, NULL);
+		dial_close(cl, a, PANDO_REASON_NONE, NULL);
 	cl->dial.answer.rivals_until_ms = 0;
 }
 
@@ -241,7 +241,7 @@ static struct cl_attempt *vacate_slot(struct cl *cl)
 		if (difference < 0 || (difference == 0 && a->since_ms < found->since_ms))
 			found = a;
 	}
-	dial_close(cl, found, NULL);
+	dial_close(cl, found, PANDO_REASON_NONE, NULL);
 	return found;
 }
 
@@ -318,7 +318,7 @@ void cl_securing(struct cl *cl, uint32_t slot, int64_t now_ms)
 		return;
 	if (is_reserved(cl, a->link.server, ATTEMPT_SECURING) ||
 		is_reserved(cl, a->link.server, ATTEMPT_SHAKING))
-		dial_close(cl, a, NULL);
+		dial_close(cl, a, PANDO_REASON_NONE, NULL);
 	else
 		enter(cl, a, ATTEMPT_SECURING);
 }
@@ -371,7 +371,7 @@ bool dial_yields(struct cl *cl, struct cl_attempt *answered)
 	answer->rivals_until_ms = cl->now_ms + 2 * took_ms;
 	each_attempt (cl, a)
 		if (a->stage != ATTEMPT_SHAKING || a->since_ms <= answered->since_ms)
-			dial_close(cl, a, NULL);
+			dial_close(cl, a, PANDO_REASON_NONE, NULL);
 	return true;
 }
 
@@ -386,7 +386,7 @@ void dial_choose(struct cl *cl, struct cl_attempt *winner)
 {
 	each_attempt (cl, a)
 		if (a != winner)
-			dial_close(cl, a, NULL); /* D4 */
+			dial_close(cl, a, PANDO_REASON_NONE, NULL); /* D4 */
 	enter(cl, winner, ATTEMPT_SESSION);
 	cl->dial.slot = (uint32_t)(winner - cl->dial.attempts);
 	cl->lease.fell_silent = false;
@@ -407,7 +407,7 @@ void dial_tick(struct cl *cl)
 	each_attempt (cl, a) {
 		ASSERT(a->stage != ATTEMPT_SESSION); /* D4 */
 		if (cl->now_ms >= a->since_ms + LIFETIME_MS)
-			dial_close(cl, a, NULL);
+			dial_close(cl, a, PANDO_REASON_NONE, NULL);
 		if ((a->stage == ATTEMPT_DIALING || is_handshaking(a)) && !a->link.is_late &&
 			cl->now_ms >= a->late_ms) {
 			a->link.is_late = true;

@@ -548,7 +548,7 @@ static inline bool login_is_set(const struct cl *cl)
 void dial_begin(struct cl *cl);
 void dial_tick(struct cl *cl);
 /* why is for the driver to report, or NULL. */
-void dial_close(struct cl *cl, struct cl_attempt *a, const char *why);
+void dial_close(struct cl *cl, struct cl_attempt *a, enum pando_reason reason, const char *why);
 void dial_close_all(struct cl *cl);
 /* The server has a leader, and has proposed the handshake. */
 void dial_take_receipt(struct cl *cl, struct cl_attempt *a);
@@ -569,9 +569,9 @@ void handshake_received(struct cl *cl, struct cl_attempt *a, size_t bytes);
 
 /* cl_session.c: the driver's connection is to be dropped, for that reason, or is gone (NULL). Goes on with
  * the next server. */
-void session_lost(struct cl *cl, const char *why);
+void session_lost(struct cl *cl, enum pando_reason reason, const char *why);
 /* The same, for a reason that the server has given. */
-void session_declined(struct cl *cl, const char *why);
+void session_declined(struct cl *cl, enum pando_reason reason, const char *why);
 /* After a session has ended: fails the requests that wait for the next. */
 void session_fail_waiting(struct cl *cl, int why);
 /* A session that only a read-only server has seen means nothing to others. */

@@ -102,7 +102,7 @@ void login_lost(struct cl *cl, const char *why)
 	if (cl->login.give_up_ms == 0)
 		cl->login.give_up_ms = cl->now_ms + cl->timeout_ms;
 	bool give_up = cl->now_ms >= cl->login.give_up_ms && cl->told_session == cl->session_id;
-	session_lost(cl, why);
+	session_lost(cl, PANDO_REASON_LOGIN, why);
 	if (give_up && !cl->over)
 		session_ended(cl);
 }
@@ -125,7 +125,7 @@ void login_revoked(struct cl *cl)
 	if (login_is_set(cl) || has_identity(cl) || cl->told_session != cl->session_id)
 		return;
 	set_refused(cl, true);
-	session_declined(cl, "the server no longer accepts the login");
+	session_declined(cl, PANDO_REASON_LOGIN, "the server no longer accepts the login");
 	if (!cl->over)
 		session_ended(cl);
 }

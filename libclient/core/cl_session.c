@@ -72,10 +72,10 @@ static void keep_identities(struct cl *cl)
 	}
 }
 
-void session_lost(struct cl *cl, const char *why)
+void session_lost(struct cl *cl, enum pando_reason reason, const char *why)
 {
 	bool live = cl->phase == CL_LIVE;
-	dial_close(cl, &cl->dial.attempts[cl->dial.slot], why);
+	dial_close(cl, &cl->dial.attempts[cl->dial.slot], reason, why);
 	cl->probe.wanted = false;
 	cl->in = (struct cl_in){ .p = cl->in.p, .cap = cl->in.cap };
 	struct cl_out out = cl->out;
@@ -115,9 +115,9 @@ void cl_lost(struct cl *cl, uint32_t slot, int64_t now_ms)
 {
 	cl->now_ms = now_ms;
 	if (cl->dial.attempts[slot].stage == ATTEMPT_SESSION)
-		session_lost(cl, NULL);
+		session_lost(cl, PANDO_REASON_NONE, NULL);
 	else
-		dial_close(cl, &cl->dial.attempts[slot], NULL);
+		dial_close(cl, &cl->dial.attempts[slot], PANDO_REASON_NONE, NULL);
 }
 
 bool cl_drain(struct cl *cl)
@@ -126,9 +126,9 @@ bool cl_drain(struct cl *cl)
 	return rt_list_empty(&cl->sent);
 }
 
-void session_declined(struct cl *cl, const char *why)
+void session_declined(struct cl *cl, enum pando_reason reason, const char *why)
 {
-	session_lost(cl, why);
+	session_lost(cl, reason, why);
 	cl->dial.attempts[cl->dial.slot].link.declined = true;
 }
 
@@ -138,7 +138,7 @@ void session_sent_away(struct cl *cl, int32_t op)
 	if (op != WIRE_OP_SET_WATCHES2)
 		cl->ops_unknown |= newer_op(op);
 	cl->sent_away = true;
-	session_lost(cl, "the server closed the connection on an unsupported operation");
+	session_lost(cl, PANDO_REASON_CLOSED, "the server closed the connection on an unsupported operation");
 }
 
 /* --- the end of a session */
@@ -232,7 +232,7 @@ static void ask_results(struct cl *cl)
 	struct rt_writer w;
 	if (request_new(&cl->config, WIRE_OP_PANDO_RESULTS, wire_results_request_size(&b), &r,
 		    &w) != 0) {
-		session_lost(cl, "out of memory"); /* again later */
+		session_lost(cl, PANDO_REASON_OTHER, "out of memory"); /* again later */
 		return;
 	}
 	wire_results_request_encode(&w, &b);
@@ -299,7 +299,7 @@ void session_begin(struct cl *cl)
 void session_ready(struct cl *cl)
 {
 	if (watch_resume(cl, &cl->first) != 0) {
-		session_lost(cl, "out of memory"); /* again later */
+		session_lost(cl, PANDO_REASON_OTHER, "out of memory"); /* again later */
 		return;
 	}
 	cl->ready = true;
@@ -395,7 +395,8 @@ static void take_expiry(struct cl *cl)
 {
 	enum { PROMPT_RENEWALS = 2 };
 	bool refused = ++cl->sessions_ended > PROMPT_RENEWALS;
-	session_lost(cl, refused ? "the server ends each new session" : "the session has ended");
+	session_lost(cl, refused ? PANDO_REASON_SESSIONS : PANDO_REASON_OTHER,
+		refused ? "the server ends each new session" : "the session has ended");
 	cl->failures = 0;
 	cl->pause_until_ms =
 		cl->now_ms + (refused ? dial_backoff_ms(cl, cl->sessions_ended - PROMPT_RENEWALS) : 0);
@@ -427,7 +428,7 @@ bool session_shaken(struct cl *cl, struct cl_attempt *attempt, uint8_t *frame, s
 			dial_take_receipt(cl, attempt);
 			return true;
 		}
-		dial_close(cl, attempt, refusal_text(n.notice));
+		dial_close(cl, attempt, PANDO_REASON_NOT_SERVING, refusal_text(n.notice));
 		attempt->link.declined = true;
 		return true;
 	}

@@ -46,6 +46,12 @@ void lp_say(struct lp *lp, char *text, ...)
 	va_end(ap);
 }
 
+void lp_set_trouble(struct lp *lp, enum pando_reason reason, const char *text)
+{
+	lp_say(lp, lp->trouble, text, NULL);
+	__atomic_store_n(&lp->reason, reason, __ATOMIC_RELEASE);
+}
+
 int lp_fd_copy(int fd) { return fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); }
 
 int lp_fd_adopt(int fd)
@@ -187,7 +193,8 @@ static void note_certificate(struct lp *lp, bool all_refuse)
 		all_refuse && now_ms - lp->certificate_refused_ms >= CL_REFUSAL_MS, __ATOMIC_RELEASE);
 }
 
-static void note_failure(struct lp *lp, struct lp_link *k, enum lp_failure failure, const char *why)
+static void note_failure(struct lp *lp, struct lp_link *k, enum lp_failure failure,
+	enum pando_reason reason, const char *why)
 {
 	struct lp_server *s = &lp->servers[k->server];
 	s->address[k->address].failure = failure;
@@ -206,17 +213,17 @@ static void note_failure(struct lp *lp, struct lp_link *k, enum lp_failure failu
 	lp_say(lp, text, s->host, ":", s->port, ": ", tls_failure(k->tls, why),
 		several ? " (at " : NULL, k->peer, ")", NULL);
 	if (failure == LP_TLS_REJECTED || !minor)
-		lp_say(lp, lp->trouble, text, NULL);
+		lp_set_trouble(lp, failure == LP_TLS_REJECTED ? PANDO_REASON_TLS : reason, text);
 	__atomic_store_n(&lp->rejections, rejections, __ATOMIC_RELEASE);
 	if (failure == LP_TLS_REJECTED || !rejected)
 		note_certificate(lp, rejections == lp->servers_count && tls_client_refused(k->tls));
 	lp->on_failure(lp->failure_arg, text);
 }
 
-static void say_failed(struct lp *lp, struct lp_link *k, const char *why)
+static void say_failed(struct lp *lp, struct lp_link *k, enum pando_reason reason, const char *why)
 {
 	enum lp_failure otherwise = k->open ? LP_BROKEN : LP_UNREACHABLE;
-	note_failure(lp, k, tls_rejected(k->tls) ? LP_TLS_REJECTED : otherwise, why);
+	note_failure(lp, k, tls_rejected(k->tls) ? LP_TLS_REJECTED : otherwise, reason, why);
 }
 
 static void forget_failures(struct lp *lp)
@@ -280,14 +287,14 @@ static void link_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
 	struct cl_link link = cl_link(cl, slot_of(lp, k));
 	if (link.id == k->id) {
 		if (link.is_late && !k->is_late)
-			say_failed(lp, k, delay_text(lp, k));
+			say_failed(lp, k, PANDO_REASON_UNREACHABLE, delay_text(lp, k));
 		k->is_late = link.is_late;
 		return;
 	}
 	if (link.declined && k->sock >= 0)
-		note_failure(lp, k, LP_DECLINED, link.why);
+		note_failure(lp, k, LP_DECLINED, link.reason, link.why);
 	else if (link.why != NULL && k->sock >= 0)
-		say_failed(lp, k, link.why);
+		say_failed(lp, k, link.reason, link.why);
 	link_close(lp, k);
 	k->id = link.id;
 	if (!link.wanted)
@@ -327,7 +334,8 @@ static void lookup_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
 	k->resolving = false;
 	if (s->addresses > 0 && dial(lp, k, &s->address[k->address]))
 		return;
-	say_failed(lp, k, s->addresses > 0     ? strerror(errno)
+	say_failed(lp, k, PANDO_REASON_UNREACHABLE,
+		s->addresses > 0     ? strerror(errno)
 		       : s->lookup_err != 0 ? gai_strerror(s->lookup_err)
 					    : "cannot create a thread to resolve the host name");
 	cl_lost(cl, slot_of(lp, k), lp_now_ms());
@@ -344,7 +352,8 @@ static void connect_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
 		err = errno;
 	k->connecting = k->is_late = false;
 	if (err != 0) {
-		say_failed(lp, k, strerror(err));
+		say_failed(lp, k, err == ECONNRESET ? PANDO_REASON_CLOSED : PANDO_REASON_UNREACHABLE,
+			strerror(err));
 		cl_lost(cl, slot_of(lp, k), lp_now_ms());
 		return;
 	}
@@ -358,7 +367,7 @@ static void connect_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
 	struct tls_error error;
 	if (!tls_stream_open(
 		    lp->tls_config, k->sock, lp->servers[k->server].host, &k->tls, &error)) {
-		say_failed(lp, k, error.text);
+		say_failed(lp, k, PANDO_REASON_OTHER, error.text);
 		cl_lost(cl, slot_of(lp, k), lp_now_ms());
 		return;
 	}
@@ -406,8 +415,9 @@ static void receive(struct lp *lp, struct lp_link *k, struct cl *cl)
 		} else if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
 			k->readable = errno == EINTR;
 		} else {
-			say_failed(
-				lp, k, n == 0 ? "the server closed the connection" : strerror(errno));
+			bool is_closed = n == 0 || errno == ECONNRESET || errno == EPIPE || errno == EPROTO;
+			say_failed(lp, k, is_closed ? PANDO_REASON_CLOSED : PANDO_REASON_UNREACHABLE,
+				n == 0 ? "the server closed the connection" : strerror(errno));
 			k->open = false;
 			cl_lost(cl, slot_of(lp, k), lp_now_ms());
 			if (lp->certificate_is_refused)

@@ -102,6 +102,7 @@ struct lp {
 	pthread_mutex_t text_lock;
 	char server_text[LP_TEXT_BYTES];
 	char trouble[LP_TEXT_BYTES];
+	enum pando_reason reason; /* of that; atomic */
 };
 
 /* HOST:PORT[,...][/CHROOT]. PANDO_INVALID, PANDO_NO_MEMORY, PANDO_SYSTEM. *ret_chroot points into lp->names.
@@ -141,6 +142,7 @@ void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms);
 
 /* Text that other threads may read: parts, one behind the other, up to a NULL. */
 void lp_say(struct lp *lp, char *text, ...) __attribute__((sentinel));
+void lp_set_trouble(struct lp *lp, enum pando_reason reason, const char *text);
 
 /* The part of lp_init that reads the text (lp_servers.c); lp_done also frees what a failed one has left. */
 int lp_servers_parse(struct lp *lp, const char *text, const char **ret_chroot);

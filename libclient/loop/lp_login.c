@@ -11,9 +11,11 @@ static void log_declined(
 	const char *stale = source != NULL ? source->stale.text : "";
 	s->address[lp->current->address].failure = LP_DECLINED;
 	lp->failed = true;
-	lp_say(lp, lp->trouble, s->host, ":", s->port, ": ", what, detail,
+	char text[LP_TEXT_BYTES];
+	lp_say(lp, text, s->host, ":", s->port, ": ", what, detail,
 		*stale != '\0' ? "; the file could not be read again: " : "", stale, NULL);
-	lp->on_failure(lp->failure_arg, lp->trouble);
+	lp_set_trouble(lp, PANDO_REASON_LOGIN, text);
+	lp->on_failure(lp->failure_arg, text);
 }
 
 static void log_login_failed(struct lp *lp, const char *why)

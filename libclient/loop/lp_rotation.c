@@ -11,9 +11,6 @@
 
 enum { LOOK_MS = 1000, RETRY_MS_MAX = 16000 }; /* each try costs the server a slow hash */
 
-/* For pando_trouble. By this text, tools/pando/locks/hold.c tells the move from an outage. */
-static const char moving_text[] = "reconnecting to log in with a new password";
-
 static void take(struct lp_secret *identity, const char *text)
 {
 	memcpy(identity->in_use, text, strlen(text) + 1);
@@ -108,8 +105,8 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 		r->is_pandod = cl_features(cl) & PANDO_EXACTLY_ONCE;
 		r->timeout_ms = cl_session_timeout_ms(cl);
 		/* Or the next loss of the connection would pass for a planned one. */
-		if (strcmp(lp->trouble, moving_text) == 0)
-			lp_say(lp, lp->trouble, "", NULL);
+		if (lp->reason == PANDO_REASON_NEW_PASSWORD)
+			lp_set_trouble(lp, PANDO_REASON_NONE, "");
 	}
 	int64_t now_ms = lp_now_ms();
 	bool is_answered = (is_up || r->is_awaited) && r->proof != NULL && lp_job_done(r->proof);
@@ -117,7 +114,7 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 	r->should_move &= is_up;
 	if (r->should_move && cl_drain(cl)) {
 		r->should_move = false;
-		lp_say(lp, lp->trouble, moving_text, NULL);
+		lp_set_trouble(lp, PANDO_REASON_NEW_PASSWORD, "reconnecting to log in with a new password");
 		cl_lost(cl, cl_slot(cl), now_ms);
 		return;
 	}

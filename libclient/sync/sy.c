@@ -586,6 +586,11 @@ void pando_trouble(struct pando *c, char *ret_text, size_t size)
 		ret_text[0] = '\0';
 }
 
+enum pando_reason pando_trouble_reason(struct pando *c)
+{
+	return handle_check(c) == 0 ? __atomic_load_n(&c->lp.reason, __ATOMIC_ACQUIRE) : PANDO_REASON_NONE;
+}
+
 int pando_may_wait(struct pando *c)
 {
 	int err = handle_check(c);

@@ -66,7 +66,7 @@ static int open_secret(
 		return err;
 	err = lp_secret_new(path, form, ret, &error);
 	if (err == PANDO_INVALID)
-		lp_say(&c->lp, c->lp.trouble, error.text, NULL);
+		lp_set_trouble(&c->lp, PANDO_REASON_SETTINGS, error.text);
 	return err;
 }
 

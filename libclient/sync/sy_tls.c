@@ -3,7 +3,7 @@
 
 static int settings_failed(struct pando *c, const struct tls_error *error)
 {
-	lp_say(&c->lp, c->lp.trouble, error->text, NULL);
+	lp_set_trouble(&c->lp, PANDO_REASON_SETTINGS, error->text);
 	c->tls_choice = TLS_UNUSABLE;
 	return PANDO_TLS_FAILED;
 }

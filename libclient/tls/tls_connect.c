@@ -160,6 +160,14 @@ bool tls_rejected(const struct tls_stream *stream)
 		       refusal_by_server(stream) != NULL);
 }
 
+bool tls_expired(const struct tls_stream *stream)
+{
+	return tls_rejected(stream) &&
+	       (SSL_get_verify_result(tls_stream_ssl(stream)) == X509_V_ERR_CERT_HAS_EXPIRED ||
+		       ERR_GET_REASON(tls_stream_status(stream)->tls_error) ==
+			       SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED);
+}
+
 bool tls_client_refused(const struct tls_stream *stream)
 {
 	if (!tls_rejected(stream) || refusal_by_server(stream) == NULL)

@@ -14,6 +14,8 @@ bool tls_stream_open(struct tls_config *config, int fd, const char *host, struct
 const char *tls_failure(const struct tls_stream *stream, const char *otherwise);
 /* Whether one side refused the other's certificate or protocol, so that only new settings can help. */
 bool tls_rejected(const struct tls_stream *stream);
+/* Whether that was because a certificate or a CRL has expired. */
+bool tls_expired(const struct tls_stream *stream);
 /* Whether it was the server, and the fault lies with the client's certificate or the lack of one. */
 bool tls_client_refused(const struct tls_stream *stream);
 /* Whether the handshake is still going on. */

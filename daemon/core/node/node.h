@@ -387,6 +387,7 @@ struct node_status {
 	bool claimed; /* lately, as a member of another ensemble, by this server: */
 	uint32_t claimed_by;
 	bool displaced;         /* and so it serves nobody; the driver has to remember that */
+	bool is_empty;    /* the driver's, before there is a node: it has no data, and waits for an ensemble */
 	bool unconfirmed; /* still as node_config said; the driver has to remember the end of it */
 	uint64_t members_index; /* of the newest entry that names the members; 0: none does */
 	int64_t election_ms;    /* the shortest election timeout in force */

@@ -362,6 +362,21 @@ const char *pando_chroot(struct pando *c);
 void pando_server(struct pando *c, char *ret_text, size_t size);
 void pando_trouble(struct pando *c, char *ret_text, size_t size);
 
+/* The cause of that error. Decide by this, since the text may change. Later releases may add values. */
+enum pando_reason {
+	PANDO_REASON_NONE = 0,
+	PANDO_REASON_OTHER = 1,
+	PANDO_REASON_UNREACHABLE = 2,  /* a name is unknown, or a server does not connect or answer */
+	PANDO_REASON_CLOSED = 3,       /* a server has closed the connection, or sent something invalid */
+	PANDO_REASON_NOT_SERVING = 4,  /* it has no quorum, or takes no new session */
+	PANDO_REASON_SESSIONS = 5,     /* it ends each new session, as at a role's limit */
+	PANDO_REASON_TLS = 6,          /* one side has refused the other's certificate or protocol */
+	PANDO_REASON_LOGIN = 7,        /* a login was refused, or could not be checked */
+	PANDO_REASON_SETTINGS = 8,     /* a file with credentials or certificates is unusable */
+	PANDO_REASON_NEW_PASSWORD = 9  /* no error: the client reconnects to log in with a new password */
+};
+enum pando_reason pando_trouble_reason(struct pando *c);
+
 /* PANDO_OK if a blocking call is allowed in this context, or else the error that it would return: PANDO_IN_CALLBACK,
  * PANDO_NO_THREAD, PANDO_FORKED, PANDO_WRONG_TIME before the start, or PANDO_CLOSED. */
 int pando_may_wait(struct pando *c);

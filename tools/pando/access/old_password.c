@@ -2,8 +2,6 @@
 
 #include "tools/pando/lib/four.h"
 
-#define HEADING "Sessions with an old password:\n"
-
 enum { PERIOD_MS = 250 };
 
 static void take_sessions(char *lines, const char *account, struct path_set *out)
@@ -28,10 +26,10 @@ static int ask_sessions(
 	*ret_answer = REFUSED_BY_ALL;
 	for (int i = 0; r == OK && *ret_answer != LISTED && i < count; i++) {
 		char *text = (char *)servers[i].answer.p;
-		if (servers[i].answer.len > 0 && strncmp(text, HEADING, strlen(HEADING)) == 0) {
+		if (servers[i].answer.len > 0 && servers[i].code == WORD_CODE_NONE) {
 			*ret_answer = LISTED;
-			take_sessions(text + strlen(HEADING), account, &found);
-		} else if (!servers[i].not_allowed && !servers[i].lacks_right) {
+			take_sessions(strchr(text, '\n'), account, &found);
+		} else if (!four_not_listed(&servers[i]) && servers[i].code != WORD_CODE_NO_RIGHT) {
 			*ret_answer = NOT_NOW;
 		}
 	}

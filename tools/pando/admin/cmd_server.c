@@ -249,8 +249,10 @@ static int sessions(struct app *a, const struct call *c)
 	int n, r = four_ask_sessions(a, NULL, &fs, &n);
 	bool has_accounts = false, only_own = false;
 	for (int i = 0; i < n; i++) {
-		has_accounts |= fs[i].answer.len > 0 && strstr((const char *)fs[i].answer.p, " account=") != NULL;
-		only_own |= four_has_only_own(&fs[i]);
+		struct cons_line line;
+		for (size_t at = 0; !has_accounts && cons_next(&fs[i], &at, &line);)
+			has_accounts = *line.account != '\0';
+		only_own |= fs[i].code == WORD_CODE_OWN_SESSIONS;
 	}
 	struct out table = layout_table_begin(&a->out);
 	if (r == OK && !a->out.json)

@@ -73,7 +73,7 @@ void doctor_note_no_reply(struct doctor *d, int server, const char *command)
 	const struct four *reply = strcmp(command, "conf") == 0   ? &d->conf[server]
 				   : strcmp(command, "cons") == 0 ? &d->cons[server]
 								  : &d->health.mntr[server];
-	if (reply->not_allowed)
+	if (four_not_listed(reply))
 		doctor_note(d, VERDICT_UNKNOWN, server, "add it to 4lw.commands.whitelist",
 			"the command %s is not allowed", command);
 	else if (d->health.servers[server].serves)

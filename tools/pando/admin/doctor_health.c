@@ -35,7 +35,7 @@ static const char *remedy_for_silence(const struct doctor *d)
 {
 	const char *remedy = "name all members with -s";
 	for (int i = 0; i < d->health.n; i++) {
-		if (d->health.mntr[i].not_allowed)
+		if (four_not_listed(&d->health.mntr[i]))
 			return "allow mntr in 4lw.commands.whitelist";
 		if (!d->health.servers[i].serves)
 			remedy = "try again when all members serve";
@@ -103,10 +103,10 @@ void check_members(struct doctor *d)
 	char text[200];
 	for (int i = 0; i < h->n; i++) {
 		const struct health_server *s = &h->servers[i];
-		if (h->srvr[i].not_allowed)
+		if (four_not_listed(&h->srvr[i]))
 			doctor_note(d, VERDICT_FAILED, i, "add it to 4lw.commands.whitelist",
 				"the command srvr is not allowed");
-		else if (!s->answers && strstr(s->trouble, "has expired") != NULL)
+		else if (!s->answers && h->srvr[i].has_expired_certificate)
 			doctor_note(d, VERDICT_FAILED, i, SEE_INCIDENT("A certificate has expired"),
 				"%s", s->trouble);
 		else if (!s->answers)
@@ -372,7 +372,7 @@ void check_clients(struct doctor *d)
 	size_t before = d->count;
 	for (int i = 0; i < d->health.n; i++) {
 		struct cons_line line;
-		if (d->cons[i].not_allowed)
+		if (four_not_listed(&d->cons[i]))
 			doctor_note_no_reply(d, i, "cons");
 		for (size_t at = 0;
 			d->count - before < CLIENTS_NAMED && cons_next(&d->cons[i], &at, &line);)

@@ -150,7 +150,7 @@ int voters_ask_all(struct app *a, struct health *ret)
 	struct four *conf = NULL;
 	AUTO(rt_buf_done) struct rt_buf all = { .max = SIZE_MAX };
 	r = four_ask(a, "conf", ret->srvr, &conf, &count);
-	if (r == OK && conf->not_allowed && read_members(a, &conf->answer) == INTERRUPTED)
+	if (r == OK && four_not_listed(conf) && read_members(a, &conf->answer) == INTERRUPTED)
 		r = INTERRUPTED;
 	for (long id = 0; r == OK && id < SERVER_IDS; id++)
 		if (is_seen(ret, id) || is_unseen(ret, id))

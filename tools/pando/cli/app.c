@@ -668,11 +668,10 @@ static void process(struct app *a, struct link *l)
 	char why[600];
 	l->has_expired = false;
 	pando_process(l->client);
-	if (!l->has_expired)
+	if (!l->has_expired || pando_trouble_reason(l->client) != PANDO_REASON_LOGIN)
 		return;
 	pando_trouble(l->client, why, sizeof why);
-	if (strstr(why, " login") != NULL)
-		app_warn(a, "%s; check the credentials", why);
+	app_warn(a, "%s; check the credentials", why);
 }
 
 int app_turn(struct app *a, int timeout_ms, int fd)
@@ -738,5 +737,5 @@ int app_stopped(struct app *a, int status)
 		pando_trouble(l->client, why, sizeof why);
 	return app_fail(a, status, "no response from %s for %lld s%s%s; %s", l->servers,
 		(long long)(a->timeout_ms / 1000), *why != 0 ? ": " : "", why,
-		a->hint != NULL ? a->hint : tls_options_advice(why));
+		a->hint != NULL ? a->hint : tls_options_advice(l->client));
 }

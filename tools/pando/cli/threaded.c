@@ -42,7 +42,7 @@ int threaded_open(struct app *a, struct pando **ret)
 		char why[600];
 		pando_trouble(c, why, sizeof why);
 		r = app_fail(a, NO_SERVER, "no response from %s%s%s; %s", a->servers,
-			why[0] != 0 ? ": " : "", why, tls_options_advice(why));
+			why[0] != 0 ? ": " : "", why, tls_options_advice(c));
 	} else if (rc == PANDO_TLS_FAILED) {
 		r = tls_options_rejected(a, c);
 	} else if (login_failed(login_options(), c)) {

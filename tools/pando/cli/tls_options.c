@@ -77,18 +77,16 @@ int tls_options_rejected(struct app *a, struct pando *client)
 	return app_fail(a, NOT_ALLOWED, "%s; check --ca, --cert and the host name", why);
 }
 
-const char *tls_options_advice(const char *trouble)
+const char *tls_options_advice(struct pando *client)
 {
-	if (strstr(trouble, "ends each new session") != NULL)
+	enum pando_reason reason = client != NULL ? pando_trouble_reason(client) : PANDO_REASON_NONE;
+	if (reason == PANDO_REASON_SESSIONS)
 		return "a role of this client may be at its limit of sessions; see `pando top`";
 	/* A server that is not serving hangs up, as after a restore. So does a secure port on plain text, or it answers
 	 * with an alert that is no valid reply. */
-	bool reached = strstr(trouble, "closed") != NULL ||
-		       strstr(trouble, strerror(ECONNRESET)) != NULL ||
-		       strstr(trouble, "malformed") != NULL;
-	if (reached && loaded == NULL)
+	if (reason == PANDO_REASON_CLOSED && loaded == NULL)
 		return "`pando status` says why a server is not serving; a secure port needs --tls";
-	return reached || strstr(trouble, "not serving") != NULL
+	return reason == PANDO_REASON_CLOSED || reason == PANDO_REASON_NOT_SERVING
 		       ? "`pando status` says why a server is not serving"
 		       : "check the address and that the server is running";
 }

@@ -20,7 +20,7 @@ void tls_options_make_absolute(void);
 /* Says why every server failed the handshake with a client for which pando_tls_rejected holds. Returns NOT_ALLOWED. */
 [[nodiscard]] int tls_options_rejected(struct app *a, struct pando *client);
 
-/* What to check when no server responds, given pando_trouble's text. */
-const char *tls_options_advice(const char *trouble);
+/* What to check when no server responds to that client, which may be NULL. */
+const char *tls_options_advice(struct pando *client);
 
 #endif

@@ -19,12 +19,8 @@
 
 enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 
-#define NO_RIGHT "is not executed because no role"
-#define NO_LOGIN "is not executed because it needs a "
-#define OWN_SESSIONS "\nIts own sessions:\n"
 #define GRANT_RIGHT "as the super user, run `pando access grant monitor m /` and `pando access bind monitor "
 #define TLS_ALERT "\x15\x03" /* how such a record begins */
-#define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
 
 /* HOST:PORT, HOST or [ADDRESS]:PORT in two parts. */
 static void split_server(const char *server, char *host, size_t size, const char **ret_port)
@@ -38,6 +34,7 @@ static void split_server(const char *server, char *host, size_t size, const char
 static void fail(struct four *f, const char *what)
 {
 	snprintf(f->trouble, sizeof f->trouble, "%.*s", (int)sizeof f->trouble - 1, what);
+	f->has_expired_certificate |= tls_expired(f->tls);
 	tls_stream_shutdown(f->tls);
 	tls_stream_free(f->tls);
 	f->tls = NULL;
@@ -167,6 +164,25 @@ static bool send_word(struct four *f, struct tls_config *tls, const char *word)
 	return f->fd >= 0;
 }
 
+static bool lacks_right(const struct four *f)
+{
+	return f->code == WORD_CODE_NO_RIGHT || (f->code == WORD_CODE_OWN_SESSIONS && !f->takes_own);
+}
+
+static void take_answer(struct four *f)
+{
+	f->code = four_code_of((const char *)f->answer.p);
+	f->wants_login = lacks_right(f) || f->code == WORD_CODE_NO_LOGIN;
+	if (lacks_right(f))
+		fail(f, "this address or certificate needs the right m; log in, or " GRANT_RIGHT "ip:ADDRESS`");
+	else if (f->code == WORD_CODE_NO_LOGIN)
+		fail(f, "the command needs a login");
+	else if (four_not_listed(f))
+		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");
+	else
+		fail(f, "");
+}
+
 /* Reads once; ends the connection when the server has closed it. */
 static void receive(struct four *f)
 {
@@ -187,17 +203,10 @@ static void receive(struct four *f)
 		fail(f, tls_failure(f->tls, n < 0 ? strerror(errno) : closed));
 	else if (strncmp((char *)f->answer.p, TLS_ALERT, 2) == 0)
 		fail(f, "this is a secure port; use --tls");
-	else if (f->takes_own && strstr((char *)f->answer.p, OWN_SESSIONS) != NULL)
+	else if (f->session != NULL)
 		fail(f, "");
-	else if ((f->lacks_right = strstr((char *)f->answer.p, NO_RIGHT) != NULL))
-		fail(f, "this address or certificate needs the right m; log in, or " GRANT_RIGHT "ip:ADDRESS`");
-	else if ((f->lacks_login = strstr((char *)f->answer.p, NO_LOGIN) != NULL))
-		fail(f, "the command needs a login");
-	else if ((f->not_allowed = strstr((char *)f->answer.p, "not in the whitelist") != NULL ||
-				   strstr((char *)f->answer.p, "is not executed because") != NULL))
-		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");
 	else
-		fail(f, "");
+		take_answer(f);
 }
 
 static void continue_session(struct four *f)
@@ -273,24 +282,25 @@ static void end_session(struct four *f)
 	struct word_session *s = f->session;
 	rt_buf_clear(&f->answer);
 	f->session_id = s->id;
+	if (s->text.len > 0)
+		f->code = four_code_of((const char *)s->text.p);
 	if (*s->error != 0) {
 		fail(f, s->error);
 	} else if (s->stage < WORD_CLOSING) {
 		fail(f, f->silent ? "no response to the login"
 				  : "it closed the connection during the login; see its log");
-	} else if (s->text.len == 0 && f->lacks_login) {
+	} else if (s->text.len == 0 && f->code == WORD_CODE_NO_LOGIN) {
 		fail(f, "the server lists its clients only after a login; use --auth-file or --cert");
 	} else if (s->text.len == 0) {
 		fail(f, "this address needs the right m, since the server does not accept the login for that; "
 			GRANT_RIGHT "ip:ADDRESS`");
-	} else if (strstr((char *)s->text.p, NO_RIGHT) != NULL &&
-		   !(f->takes_own && strstr((char *)s->text.p, OWN_SESSIONS) != NULL)) {
+	} else if (lacks_right(f)) {
 		fail(f, "this login needs the right m; " GRANT_RIGHT "ID`, with an ID from `whoami`");
 	} else {
 		struct rt_buf empty = f->answer;
 		f->answer = s->text;
 		s->text = empty;
-		f->lacks_right = f->lacks_login = f->silent = false;
+		f->wants_login = f->silent = false;
 		*f->trouble = 0;
 	}
 	word_session_done(s);
@@ -304,7 +314,7 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 	struct raw_credentials credentials = { 0 };
 	bool is_needed = false;
 	for (int i = 0; i < n; i++)
-		is_needed |= fs[i].lacks_right || fs[i].lacks_login;
+		is_needed |= fs[i].wants_login;
 	int r = is_needed ? raw_credentials_load(a, &credentials) : OK;
 	if (!is_needed || r != OK)
 		return r;
@@ -314,7 +324,7 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 		if ((r = app_turn(a, -1, -1)) != OK)
 			return r == INTERRUPTED ? r : app_stopped(a, r);
 	for (struct four *f = fs; f < fs + n; f++) {
-		if (!f->lacks_login && !(f->lacks_right && has_login))
+		if (!f->wants_login || (!has_login && f->code != WORD_CODE_NO_LOGIN))
 			continue;
 		f->session = rt_alloc(sizeof *f->session);
 		word_session_init(f->session, &credentials, f->to.host, word);
@@ -360,11 +370,6 @@ int four_ask_sessions(struct app *a, const struct four *before, struct four **re
 	return ask(a, "cons", true, before, ret_servers, ret_n) ?: four_repeat_with_login(a, "cons", *ret_servers);
 }
 
-bool four_has_only_own(const struct four *f)
-{
-	return f->answer.len > 0 && strstr((const char *)f->answer.p, OWN_SESSIONS) != NULL;
-}
-
 int four_repeat_with_login(struct app *a, const char *word, struct four *servers)
 {
 	struct four *again;
@@ -372,7 +377,7 @@ int four_repeat_with_login(struct app *a, const char *word, struct four *servers
 	int n = rows_like(servers, &again), r = tls_options_load(a, &tls);
 	for (int i = 0; i < n; i++) {
 		again[i].fd = -1;
-		again[i].lacks_right = servers[i].answer.len > 0 && servers[i].session_id == 0;
+		again[i].wants_login = servers[i].answer.len > 0 && servers[i].session_id == 0;
 		again[i].takes_own = servers[i].takes_own;
 		rt_buf_init(&again[i].answer, ANSWER_MAX);
 	}
@@ -383,6 +388,7 @@ int four_repeat_with_login(struct app *a, const char *word, struct four *servers
 		struct rt_buf first = servers[i].answer;
 		servers[i].answer = again[i].answer;
 		servers[i].session_id = again[i].session_id;
+		servers[i].code = again[i].code;
 		again[i].answer = first;
 	}
 	four_done(again, n);
@@ -409,11 +415,6 @@ int four_find(struct app *a, struct four **ret_servers, int *ret_n)
 	return r;
 }
 
-bool four_not_serving(const struct four *f)
-{
-	return f->answer.len > 0 && strcmp((const char *)f->answer.p, NOT_SERVING) == 0;
-}
-
 int four_ask_figures(struct app *a, const char *word, const struct four *before,
 	struct four **ret_servers, int *ret_n)
 {
@@ -432,6 +433,7 @@ int four_ask_figures(struct app *a, const char *word, const struct four *before,
 				continue; /* not asked, or a ZooKeeper, which just closes */
 			struct rt_buf sentence = fs[i].answer;
 			fs[i].answer = more[i].answer;
+			fs[i].code = more[i].code;
 			more[i].answer = sentence;
 		}
 		four_done(more, n);

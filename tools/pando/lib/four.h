@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 
 #include "tools/pando/cli/app.h"
+#include "tools/pando/lib/four_code.h"
 
 struct four {
 	char server[300]; /* HOST:PORT as given, or ADDRESS:PORT if the host has several */
@@ -12,9 +13,9 @@ struct four {
 		answer; /* ends with a zero, which its length does not count; empty: see trouble */
 	char trouble[200];
 	bool silent;      /* it was waited for in vain */
-	bool not_allowed; /* by its whitelist */
-	bool lacks_right; /* roles keep the answer from this caller */
-	bool lacks_login; /* the server requires one for the word */
+	enum word_code code; /* of the answer, also if that was a refusal */
+	bool has_expired_certificate; /* one of the two sides */
+	bool wants_login; /* it is to be asked again with one */
 	bool takes_own;   /* the caller's own sessions will do for an answer */
 	struct word_session *session; /* while it is asked again with a login, or NULL */
 	int64_t session_id;           /* of that; 0: none */
@@ -39,9 +40,8 @@ struct four {
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);
 /* Like four_ask, for cons with what the user may see: with its login, if it has one, and without the right m only its
- * own sessions, which four_has_only_own then says. */
+ * own sessions, which its code then says. */
 int four_ask_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n);
-bool four_has_only_own(const struct four *f);
 /* The addresses that four_ask would ask, for four_done. It asks only if they are of both families. */
 int four_find(struct app *a, struct four **ret_servers, int *ret_n);
 /* Like four_ask, for srvr or mntr. A server that replies only that it is not serving is then asked diag,
@@ -51,8 +51,8 @@ int four_ask_figures(struct app *a, const char *word, const struct four *before,
 /* For a word whose answer depends on who asks: replaces each answer with the one that the user's login gets, if there
  * is a login and the server takes it. */
 int four_repeat_with_login(struct app *a, const char *word, struct four *servers);
-/* Whether the whole reply is ZooKeeper's sentence for a server without a quorum. */
-bool four_not_serving(const struct four *f);
+static inline bool four_not_serving(const struct four *f) { return f->code == WORD_CODE_NOT_SERVING; }
+static inline bool four_not_listed(const struct four *f) { return f->code == WORD_CODE_NOT_LISTED; }
 void four_done(struct four *servers, int n);
 
 /* The text behind `key` and separators at the beginning of a line; "" without such a line. Cut to size. */

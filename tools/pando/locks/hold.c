@@ -189,11 +189,7 @@ static void report_disconnect(struct term *t)
 
 static bool is_changing_password(struct pando *client)
 {
-	/* As libclient/loop/lp_rotation.c puts it. */
-	static const char moving_text[] = "reconnecting to log in with a new password";
-	char why[sizeof moving_text + 1];
-	pando_trouble(client, why, sizeof why);
-	return strcmp(why, moving_text) == 0;
+	return pando_trouble_reason(client) == PANDO_REASON_NEW_PASSWORD;
 }
 
 static void on_event(struct pando_grant *g, enum pando_grant_event event, void *arg)

@@ -4,10 +4,6 @@
 #include "tools/pando/lib/plan/facts.h"
 #include "tools/pando/setup/script_commands.h"
 
-/* How the reason of a member without an ensemble begins. No figure of a released server tells such a member from one
- * that is still loading its data. */
-#define EMPTY_REASON "the data directory is empty"
-
 struct value {
 	char text[512];
 };
@@ -59,7 +55,7 @@ static void print_facts(struct out *o, const struct four *reply)
 	if (!is_standalone && !has_value(reply, "zk_pando_voters", ""))
 		print_if_known(o, "id", value_of(reply, "zk_pando_server_id"));
 	if (*reason.text != 0) {
-		bool is_empty = strncmp(reason.text, EMPTY_REASON, strlen(EMPTY_REASON)) == 0;
+		bool is_empty = reply->code == WORD_CODE_EMPTY;
 		out_fmt(o, "state %s\nreason %s\n", is_empty ? "empty" : "waiting", reason.text);
 		return;
 	}

@@ -1,0 +1,25 @@
+/* Tells programs what a sentence in the answer to a four-letter command tells people. */
+#ifndef PANDO_WORD_CODE_H
+#define PANDO_WORD_CODE_H
+
+enum word_code {
+	WORD_CODE_NONE,
+	WORD_CODE_NO_RIGHT,     /* roles keep the answer from this caller */
+	WORD_CODE_OWN_SESSIONS, /* likewise, except for its own sessions, which follow */
+	WORD_CODE_NO_LOGIN,
+	WORD_CODE_EMPTY, /* the member has no data, and waits for an ensemble */
+	/* ZooKeeper's sentences, which agents compare whole, so they have no line: */
+	WORD_CODE_NOT_LISTED,
+	WORD_CODE_NOT_SERVING,
+};
+
+#define WORD_CODE_KEY "Code: "
+
+static const char *const word_code_lines[] = {
+	[WORD_CODE_NO_RIGHT] = WORD_CODE_KEY "no-right\n",
+	[WORD_CODE_OWN_SESSIONS] = WORD_CODE_KEY "own-sessions\n",
+	[WORD_CODE_NO_LOGIN] = WORD_CODE_KEY "no-login\n",
+	[WORD_CODE_EMPTY] = WORD_CODE_KEY "empty\n",
+};
+
+#endif
