@@ -148,6 +148,7 @@ int main(int argc, char **argv)
 	int used = call_globals(&c, argv + 1, argc - 1);
 	int r = used < 0 ? app_fail(&a, USAGE, "%s", c.error)
 			 : run(&a, &c, argv + 1 + used, argc - 1 - used);
+	app_report(&a);
 	app_close(&a.main);
 	rt_free(a.own_servers);
 	rt_free(a.own_auth);

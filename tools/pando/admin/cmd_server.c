@@ -379,9 +379,8 @@ static int change_members(struct app *a, const struct pando_members *m, struct a
 		return r;
 	/* The reply has all client addresses, but Curator reads the node. The change stands even if this read fails. */
 	struct ask *shown = ask_new();
-	int fd = app_mute(a);
 	r = ask_wait(a, shown, pando_config_async(a->main.client, NULL, 0, ask_done, shown), NULL);
-	app_unmute(a, fd);
+	app_forget(a);
 	if (list_contains(shown, ";"))
 		app_warn(a,
 			"only some lines have a client port, and Curator will use only those servers; "

@@ -131,6 +131,7 @@ static void add_servers(struct conf *c, struct app *a)
 {
 	struct four *found;
 	int n, r = four_find(a, &found, &n);
+	app_report(a);
 	if (r != OK)
 		exit(r);
 	if (n > SERVERS_MAX)

@@ -90,8 +90,11 @@ static void serve(struct lock_run *run, int timeout_ms)
 	for (int i = 0; i < count; i++) {
 		struct pando *client = events[i].data.ptr;
 		int result = pando_process(client);
-		if (run->connected < run->opened && login_failed(login_options(), client))
-			_exit(login_options_explain(run->load->app, client));
+		if (run->connected < run->opened && login_failed(login_options(), client)) {
+			int status = login_options_explain(run->load->app, client);
+			app_report(run->load->app);
+			_exit(status);
+		}
 		check(run, result);
 	}
 	check_progress(run);

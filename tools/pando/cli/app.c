@@ -127,15 +127,8 @@ int64_t app_wait_left(const struct app *a, int64_t wait_ms)
 /* ---- Failing ---- */
 
 /* One line on standard error; with status OK it is a warning, or a note. */
-__attribute__((format(printf, 4, 0))) static void report(
-	struct app *a, enum status status, bool is_note, const char *fmt, va_list ap)
+static void print_line(struct app *a, enum status status, bool is_note, const char *text)
 {
-	char text[1200];
-	vsnprintf(text, sizeof text, fmt, ap);
-	if (status == NOT_ALLOWED && a->source != NULL)
-		snprintf(text + strlen(text), sizeof text - strlen(text),
-			" (for the source, use the --source-* options)");
-	out_flush(&a->out);
 	struct out *e = &a->err;
 	if (a->progress)
 		out_control(e, "\r\033[K");
@@ -162,6 +155,54 @@ __attribute__((format(printf, 4, 0))) static void report(
 	out_flush(e);
 }
 
+void app_forget(struct app *a) { a->error.status = OK; }
+
+void app_report(struct app *a)
+{
+	if (a->error.status != OK)
+		print_line(a, a->error.status, false, a->error.text);
+	app_forget(a);
+}
+
+int app_optional(struct app *a, int status)
+{
+	if (status == INTERRUPTED || status == NO_SERVER)
+		return status;
+	app_forget(a);
+	return OK;
+}
+
+/* What was said or printed before comes first. */
+__attribute__((format(printf, 3, 0))) static void compose(
+	struct app *a, enum status status, const char *fmt, va_list ap)
+{
+	char *text = a->error.text;
+	app_report(a);
+	out_flush(&a->out);
+	a->error.status = status;
+	vsnprintf(text, sizeof a->error.text, fmt, ap);
+	if (status == NOT_ALLOWED && a->source != NULL)
+		snprintf(text + strlen(text), sizeof a->error.text - strlen(text),
+			" (for the source, use the --source-* options)");
+}
+
+int app_error(struct app *a, enum status status, const char *fmt, ...)
+{
+	va_list ap;
+	va_start(ap, fmt);
+	compose(a, status, fmt, ap);
+	va_end(ap);
+	return status;
+}
+
+__attribute__((format(printf, 4, 0))) static void report(
+	struct app *a, enum status status, bool is_note, const char *fmt, va_list ap)
+{
+	compose(a, status, fmt, ap);
+	app_forget(a);
+	print_line(a, status, is_note, a->error.text);
+}
+
 int app_fail(struct app *a, enum status status, const char *fmt, ...)
 {
 	va_list ap;
@@ -185,19 +226,6 @@ void app_note(struct app *a, const char *fmt, ...)
 	va_start(ap, fmt);
 	report(a, OK, true, fmt, ap);
 	va_end(ap);
-}
-
-int app_mute(struct app *a)
-{
-	int fd = a->err.fd;
-	a->err.fd = -1;
-	return fd;
-}
-
-void app_unmute(struct app *a, int fd)
-{
-	a->err.fd = fd;
-	out_discard(&a->err);
 }
 
 static const struct meaning {
@@ -295,18 +323,25 @@ void text_of_result(const struct app *a, int result, const char *path, char *ret
 	snprintf(ret, size, "%s%s%s", path != NULL ? path : "", path != NULL ? ": " : "", text);
 }
 
-int app_refused(struct app *a, int result, const char *path)
+int app_refusal(struct app *a, int result, const char *path)
 {
 	char text[1000];
 	text_of_result(a, result, path, text, sizeof text);
-	return app_fail(a, status_of(result), "%s", text);
+	return app_error(a, status_of(result), "%s", text);
+}
+
+int app_refused(struct app *a, int result, const char *path)
+{
+	int status = app_refusal(a, result, path);
+	app_report(a);
+	return status;
 }
 
 int app_refused_listing(struct app *a, int result, const char *path)
 {
 	if (result != PANDO_SYSTEM_ERROR && result != PANDO_TOO_LARGE)
-		return app_refused(a, result, path);
-	return app_fail(a, REFUSED, "%s: the list of children is too large for one reply; %s", path,
+		return app_refusal(a, result, path);
+	return app_error(a, REFUSED, "%s: the list of children is too large for one reply; %s", path,
 		result == PANDO_SYSTEM_ERROR ? "raise maxReplyBytes on the servers"
 					     : "it exceeds the client's limit");
 }
@@ -497,7 +532,8 @@ static int start(struct app *a, struct link *l, struct ask *identity)
 int app_report_wait(struct app *a, struct pando *client, int64_t since_ms)
 {
 	int64_t quiet_ms = a->err.terminal ? QUIET_MS : SCRIPT_QUIET_MS;
-	if (a->has_reported_wait || a->out.json || (a->is_quiet && !a->err.terminal) || a->timeout_ms <= quiet_ms)
+	if (a->has_reported_wait || a->out.json || (a->is_quiet && !a->err.terminal) ||
+		a->timeout_ms <= quiet_ms || a->is_probing)
 		return -1;
 	int64_t left_ms = since_ms + quiet_ms - app_now();
 	if (left_ms > 0)
@@ -525,7 +561,7 @@ static int wait_up(struct app *a, struct link *l)
 			return login_options_explain(a, l->client);
 		r = app_turn(a, app_report_wait(a, l->client, l->down_since_ms), -1);
 	}
-	return r == OK ? OK : app_stopped(a, r);
+	return r == OK ? OK : app_stop_error(a, r);
 }
 
 void app_check_session(struct app *a, struct pando *client)
@@ -681,6 +717,7 @@ int app_turn(struct app *a, int timeout_ms, int fd)
 	int count = links_of(a, links);
 	nfds_t n = 0;
 	int64_t wait = timeout_ms;
+	app_report(a);
 	if (a->out.terminal || a->out.may_lag)
 		out_flush(&a->out); /* somebody may be waiting for it */
 	for (int i = 0; i < count; i++) {
@@ -721,8 +758,15 @@ bool app_readable(int fd)
 
 int app_stopped(struct app *a, int status)
 {
+	status = app_stop_error(a, status);
+	app_report(a);
+	return status;
+}
+
+int app_stop_error(struct app *a, int status)
+{
 	if (status == INTERRUPTED)
-		return app_fail(a, status, "%s%s%s",
+		return app_error(a, status, "%s%s%s",
 			app_told_to_end() ? "terminated" : "interrupted",
 			a->hint != NULL ? "; " : "", a->hint != NULL ? a->hint : "");
 	if (status == NOT_ALLOWED)
@@ -735,7 +779,7 @@ int app_stopped(struct app *a, int status)
 	char why[600] = "";
 	if (l->client != NULL)
 		pando_trouble(l->client, why, sizeof why);
-	return app_fail(a, status, "no response from %s for %lld s%s%s; %s", l->servers,
+	return app_error(a, status, "no response from %s for %lld s%s%s; %s", l->servers,
 		(long long)(a->timeout_ms / 1000), *why != 0 ? ": " : "", why,
 		a->hint != NULL ? a->hint : tls_options_advice(l->client));
 }

@@ -55,9 +55,14 @@ struct app {
 	bool idle;         /* nobody waits for the servers: they may be away as long as they like */
 	bool is_unparsed; /* the last command line could not be read */
 	bool is_quiet;     /* a lock command's -q */
+	bool is_probing; /* the command can do without the session that it is opening */
 	bool has_reported_wait; /* see app_report_wait */
 	bool mute_watches; /* printwatches off */
 	struct source *source;  /* the credentials of `other`, if it has its own; else NULL */
+	struct {
+		enum status status; /* OK: none */
+		char text[1200];
+	} error; /* see app_error */
 	struct prefetch *prefetched; /* see history_prefetch */
 	struct waiter *waiters; /* watches that the shell keeps */
 };
@@ -81,15 +86,23 @@ __attribute__((format(printf, 2, 3))) void app_warn(struct app *a, const char *f
 /* The same for news that is no cause for concern. Only JSON, which has no other key for it, calls it a warning. */
 __attribute__((format(printf, 2, 3))) void app_note(struct app *a, const char *fmt, ...);
 
-/* Drops all messages until app_unmute, which takes the result. */
-int app_mute(struct app *a);
-void app_unmute(struct app *a, int fd);
+/* A helper prints no error, since only its caller knows whether it matters. It returns the status of app_error, which
+ * keeps the message. A caller that can do without the answer calls app_forget at once. Any other just passes the status
+ * on, or goes on: app_report prints the message before the command next waits, asks, says something or ends. */
+__attribute__((format(printf, 3, 4))) int app_error(
+	struct app *a, enum status status, const char *fmt, ...);
+void app_forget(struct app *a);
+void app_report(struct app *a);
+/* Passes on a status after which the command has to stop. It forgets any other, and returns OK. */
+[[nodiscard]] int app_optional(struct app *a, int status);
 
 /* app_fail for an enum pando_result that a request about path (may be NULL) ended with. */
 int app_refused(struct app *a, int result, const char *path);
-/* The same for a request to create or delete path: the ACL that forbids it is that of the node above. */
+/* The same with app_error. */
+int app_refusal(struct app *a, int result, const char *path);
+/* app_refused for a request to create or delete path: the ACL that forbids it is that of the node above. */
 int app_refused_place(struct app *a, int result, const char *path);
-/* The same for a listing without a watch, where the only limit is the size of the reply. */
+/* app_refusal for a listing without a watch, where the only limit is the size of the reply. */
 int app_refused_listing(struct app *a, int result, const char *path);
 /* The exit status that belongs to a result. */
 enum status status_of(int result);
@@ -98,7 +111,7 @@ void text_of_result(const struct app *a, int result, const char *path, char *ret
 
 /* --- clients --- */
 
-/* Opens a session with the servers, unless there is one, and waits for it. OK, or a status after a message. */
+/* Opens a session with the servers, unless there is one, and waits for it. OK, or the status of app_error. */
 int app_open(struct app *a, struct link *l, const char *servers);
 /* While a client connects: says once for each command that this takes long. Returns the milliseconds until that is
  * due, or -1. */
@@ -144,6 +157,8 @@ bool app_readable(int fd);
 
 /* Says why app_turn ended a wait, and returns its status. */
 int app_stopped(struct app *a, int status);
+/* The same with app_error. */
+int app_stop_error(struct app *a, int status);
 
 /* Whether Ctrl-C was pressed, or SIGTERM came, since the last app_calm. Until app_catch they end the process, as
  * usual; then a command ends in order, and nothing of it stays in the tree. SIGHUP counts as SIGTERM. */
@@ -172,7 +187,7 @@ int app_exit_status(int status);
  *             ... k->reply->data ...
  *     ask_free(k);
  *
- * ask_wait returns OK, or a status after a message. With quiet set before it, what the server refuses is not said;
+ * ask_wait returns OK, or the status of app_error. With quiet set before it, what the server refuses has no message;
  * k->result has it. */
 struct ask {
 	const struct pando_reply

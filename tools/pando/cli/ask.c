@@ -44,6 +44,7 @@ struct ask *ask_sent(struct ask *k, int accepted)
 int ask_wait(struct app *a, struct ask *k, int accepted, const char *path)
 {
 	int r = OK;
+	app_report(a);
 	ask_sent(k, accepted);
 	int64_t began_ms = app_now(), give_up_ms = 0;
 	while (r == OK && !k->answered) {
@@ -56,13 +57,13 @@ int ask_wait(struct app *a, struct ask *k, int accepted, const char *path)
 				    : NO_SERVER;
 	}
 	if (r != OK)
-		return app_stopped(a, r);
+		return app_stop_error(a, r);
 	if (k->result == PANDO_OK)
 		return OK;
 	/* A keyspace gives no reason for a refusal, so text_of_result works it out from the path. */
 	if (k->result == PANDO_BAD_ARGUMENTS && a->main.client != NULL && a->main.keyspaces == NULL)
 		(void)keyspaces_load(a, &a->main);
-	return k->quiet ? (int)status_of(k->result) : app_refused(a, k->result, path);
+	return k->quiet ? (int)status_of(k->result) : app_refusal(a, k->result, path);
 }
 
 int ask_acl(struct app *a, struct ask *k, struct link *l, const char *path)

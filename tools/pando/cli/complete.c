@@ -210,10 +210,11 @@ static bool connected(struct app *a)
 	if (a->main.client != NULL)
 		return a->main.up;
 	int64_t patience = a->timeout_ms;
-	int fd = app_mute(a);
 	a->timeout_ms = patience_ms(a);
+	a->is_probing = true;
 	int r = app_open(a, &a->main, a->servers);
-	app_unmute(a, fd);
+	a->is_probing = false;
+	app_forget(a);
 	a->timeout_ms = patience;
 	return r == OK;
 }

@@ -239,6 +239,6 @@ int login_options_explain(struct app *a, struct pando *client)
 {
 	char why[600];
 	pando_trouble(client, why, sizeof why);
-	return app_fail(a, NOT_ALLOWED, "%s%s", why,
+	return app_error(a, NOT_ALLOWED, "%s%s", why,
 		pando_login_refused(client) ? "; check the credentials" : "");
 }

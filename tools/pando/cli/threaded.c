@@ -41,14 +41,14 @@ int threaded_open(struct app *a, struct pando **ret)
 	if (rc == PANDO_TIMED_OUT) {
 		char why[600];
 		pando_trouble(c, why, sizeof why);
-		r = app_fail(a, NO_SERVER, "no response from %s%s%s; %s", a->servers,
+		r = app_error(a, NO_SERVER, "no response from %s%s%s; %s", a->servers,
 			why[0] != 0 ? ": " : "", why, tls_options_advice(c));
 	} else if (rc == PANDO_TLS_FAILED) {
 		r = tls_options_rejected(a, c);
 	} else if (login_failed(login_options(), c)) {
 		r = login_options_explain(a, c);
 	} else if (rc != PANDO_OK) {
-		r = app_refused(a, rc, rc == PANDO_AUTH_FAILED ? "--auth" : NULL);
+		r = app_refusal(a, rc, rc == PANDO_AUTH_FAILED ? "--auth" : NULL);
 	}
 	if (r != OK) {
 		pando_close(c);

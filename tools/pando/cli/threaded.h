@@ -4,8 +4,8 @@
 
 #include "tools/pando/cli/app.h"
 
-/* Connects to the servers that -s names, as whom --auth says. OK and *ret for pando_close, or a
- * status after a message. */
+/* Connects to the servers that -s names, as whom --auth says. OK and *ret for pando_close, or the
+ * status of app_error. */
 int threaded_open(struct app *a, struct pando **ret);
 
 #endif

@@ -74,7 +74,7 @@ int tls_options_rejected(struct app *a, struct pando *client)
 {
 	char why[600];
 	pando_trouble(client, why, sizeof why);
-	return app_fail(a, NOT_ALLOWED, "%s; check --ca, --cert and the host name", why);
+	return app_error(a, NOT_ALLOWED, "%s; check --ca, --cert and the host name", why);
 }
 
 const char *tls_options_advice(struct pando *client)

@@ -317,11 +317,9 @@ static int resolve_whole(struct app *a, struct past_id id, int64_t base, const s
 static int try_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
 	struct past_extent *ret, bool *ret_is_resolved)
 {
-	out_flush(&a->err);
-	int fd = app_mute(a), r = resolve_whole(a, id, base, area, ret);
-	app_unmute(a, fd);
+	int r = resolve_whole(a, id, base, area, ret);
 	*ret_is_resolved = r == OK;
-	return r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
+	return app_optional(a, r);
 }
 
 /* A fold or a subtree's gap does not stop the query for a command, so only a range needs the second attempt. Any other

@@ -38,16 +38,15 @@ static bool find_session(struct app *a, struct connections *all, int64_t id, cha
 		.optional = true,
 	};
 	const struct pando_change *last;
-	out_flush(&a->err);
-	int fd = app_mute(a);
 	(void)history_next(a, &scan, &last);
+	app_forget(a);
 	bool lives = last == NULL || last->kind == PANDO_CHANGE_SESSION_OPENED ||
 		     last->kind == PANDO_CHANGE_SESSION_ATTACHED;
 	if (last != NULL && last->address != NULL)
 		(void)snprintf(ret, ADDRESS_SIZE, "%s", last->address);
 	else if (lives)
 		find_connection(a, all, id, ret);
-	app_unmute(a, fd);
+	app_forget(a);
 	history_scan_done(&scan);
 	return lives;
 }

@@ -14,9 +14,8 @@ char *move_destination(
 	struct past_extent e;
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
-	int fd = app_mute(a);
 	int r = changesets_resolve(a, past_id_of(deleted), base, NULL, &e);
-	app_unmute(a, fd);
+	app_forget(a);
 	const struct past_changeset *from = &e.deletions, *to = &e.creations;
 	if (r == OK && from->top != NULL && to->top != NULL &&
 		past_match_who(&e.changeset.who, deleted) == PAST_BY_AUTHOR) {

@@ -189,7 +189,6 @@ static void collect_admitted(struct app *a, const char *root, unsigned depth, st
 {
 	AUTO(walk_freep) struct walk *w = walk_new(a, &a->main, root, WALK_ACL, depth);
 	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
-	int fd = app_mute(a);
 	for (const struct walk_node *n; walk_next(w, &n) == OK && n != NULL;) {
 		for (const struct pando_acl *e = n->acl; e != NULL && e->scheme != NULL; e++) {
 			rt_buf_clear(&text);
@@ -198,7 +197,7 @@ static void collect_admitted(struct app *a, const char *root, unsigned depth, st
 				path_set_add(ret, (const char *)text.p);
 		}
 	}
-	app_unmute(a, fd);
+	app_forget(a);
 }
 
 static bool names(const struct pando_acl *acl, struct rt_slice scheme, struct rt_slice id)

@@ -62,6 +62,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 						c->global[CMD_GLOBAL_LINEARIZABLE] != NULL);
 			if (r == OK)
 				r = spelling_resolve(a, c) ?: c->cmd->run(a, c);
+			app_report(a);
 			if (r == OK && c->cmd->flags & CMD_BULK)
 				record_show_id(a);
 			if (r == NOT_ALLOWED)
@@ -72,6 +73,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 			a->main.keyspaces = NULL;
 		}
 	}
+	app_report(a);
 	/* The prompt's `| head` has seen enough. */
 	if (out_flush(&a->out) != 0 && r == OK && !a->out.may_lag)
 		r = app_fail(a, FAILED, "cannot write the output: %s", strerror(a->out.error));

@@ -322,7 +322,7 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 	/* A client that reconnects logs in on a thread of its own, and Cyrus SASL is not thread-safe. */
 	while (credentials.uses_sasl && a->main.client != NULL && !a->main.up)
 		if ((r = app_turn(a, -1, -1)) != OK)
-			return r == INTERRUPTED ? r : app_stopped(a, r);
+			return r == INTERRUPTED ? r : app_stop_error(a, r);
 	for (struct four *f = fs; f < fs + n; f++) {
 		if (!f->wants_login || (!has_login && f->code != WORD_CODE_NO_LOGIN))
 			continue;
@@ -356,7 +356,7 @@ static int ask(struct app *a, const char *word, bool takes_own, const struct fou
 	*ret_n = before != NULL ? n : keep_one_family(fs, n);
 	fs[*ret_n - 1].last = true;
 	r = r ?: ask_with_login(a, fs, *ret_n, tls, word);
-	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
+	return app_interrupted() ? app_stop_error(a, INTERRUPTED) : r;
 }
 
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
@@ -392,7 +392,7 @@ int four_repeat_with_login(struct app *a, const char *word, struct four *servers
 		again[i].answer = first;
 	}
 	four_done(again, n);
-	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
+	return app_interrupted() ? app_stop_error(a, INTERRUPTED) : r;
 }
 
 int four_find(struct app *a, struct four **ret_servers, int *ret_n)

@@ -36,7 +36,7 @@ struct four {
  * the same order, and who was silent is not waited for again.
  * A server whose roles refuse the word is asked again with the command's login, if there is one. So is a server
  * that requires a login.
- * OK, or a status after a message; *ret_servers is for four_done either way. */
+ * OK, or the status of app_error; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);
 /* Like four_ask, for cons with what the user may see: with its login, if it has one, and without the right m only its

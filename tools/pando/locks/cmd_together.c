@@ -348,13 +348,12 @@ static void warn_of_spring(struct app *a, const struct call *c)
 	struct walk *w = walk_new(a, &a->main, path, WALK_DATA, 1);
 	const struct walk_node *n;
 	bool has_spring = false;
-	int fd = app_mute(a);
 	while (!has_spring && walk_next(w, &n) == OK && n != NULL) {
 		struct service_record s;
 		has_spring = service_record_read(n->data, &s) && service_payload_is_springs(s.payload);
 		service_record_done(&s);
 	}
-	app_unmute(a, fd);
+	app_forget(a);
 	if (has_spring)
 		app_warn(a,
 			"%s has instances of Spring Cloud, whose lookup of the whole service fails on this payload; "

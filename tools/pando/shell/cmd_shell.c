@@ -484,6 +484,7 @@ static int shell(struct app *a, const struct call *c)
 			out_in(&a->out, DIM,
 				"Type help for commands, Tab to complete, Ctrl-D to exit.\n");
 		}
+		app_report(a);
 		out_flush(&a->out);
 		from_terminal(&sh);
 	}

@@ -115,6 +115,7 @@ static int expand(struct app *a, const struct call *c, const char *word, struct 
 	for (size_t i = 0; i < matches.count; i++)
 		strings_take(line, rt_strdup(matches.all[i]));
 	strings_done(&matches);
+	app_report(a);
 	return r;
 }
 

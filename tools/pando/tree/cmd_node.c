@@ -604,16 +604,15 @@ static int check_deletable(struct app *a, const struct call *c, const char *path
 static int warn_if_large(struct app *a, const struct call *c)
 {
 	uint64_t bytes = 0;
-	int r = OK, fd = app_mute(a);
-	for (int i = 0; r != INTERRUPTED && r != NO_SERVER && i < c->n; i++) {
+	int r = OK;
+	a->hint = "nothing of this subtree was deleted";
+	for (int i = 0; r == OK && i < c->n; i++) {
 		struct walk *w = walk_new(a, &a->main, c->args[i], 0, WALK_ALL_DEPTHS);
 		for (const struct walk_node *n; (r = walk_next(w, &n)) == OK && n != NULL;)
 			bytes += record_bytes((size_t)n->stat->data_length);
+		r = app_optional(a, r);
 		walk_free(w);
 	}
-	app_unmute(a, fd);
-	a->hint = "nothing of this subtree was deleted";
-	r = r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
 	a->hint = NULL;
 	if (r == OK)
 		record_check_size(a, bytes);

@@ -83,17 +83,15 @@ int quota_find_within(struct app *a, const char *path, char **ret)
 	rt_buf_fmt(&top, ROOT "%s%c", whole, '\0');
 	struct walk *w = walk_new(a, l, (const char *)top.p, WALK_DATA, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
-	int fd = app_mute(a);
 	while (*ret == NULL && (r = walk_next(w, &n)) == OK && n != NULL)
 		if (tree_is_limits(n->path) && (n->result != PANDO_OK || has_limit(n->data)))
 			*ret = rt_strdup(n->path + top.len - 1 - strlen(path));
-	app_unmute(a, fd);
 	if (*ret != NULL)
 		path_up(*ret);
 	walk_free(w);
 	rt_buf_done(&top);
 	rt_free(whole);
-	return r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
+	return app_optional(a, r);
 }
 
 /* The text of a node below ROOT; NO_NODE is not said. */

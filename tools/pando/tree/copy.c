@@ -156,9 +156,8 @@ static bool load_snapshot(const struct copy *x, struct history_state *ret)
 		.flags = PANDO_WITH_DATA | PANDO_WITH_ACL };
 	if (!(pando_features(a->main.client) & PANDO_AMEND) || record_capacity(a) == 0)
 		return false;
-	int fd = app_mute(a);
 	int r = history_zxid(a, NULL, NULL, &query.zxid) ?: history_state(a, query, ret);
-	app_unmute(a, fd);
+	app_forget(a);
 	for (size_t i = 0; r == OK && i < ret->state.count; i++)
 		if (ret->state.nodes[i]->unreadable || ret->state.nodes[i]->unknown != 0)
 			return false;

@@ -203,8 +203,6 @@ static struct pando_history_query query_for(const struct rewind *r, const char *
 static void fetch(struct rewind *r, size_t count)
 {
 	struct held_node **all = r->lacking.all;
-	out_flush(&r->app->err);
-	int fd = app_mute(r->app);
 	for (size_t i = 0; i < count; i++) {
 		for (size_t k = i;
 			i % HISTORY_PREFETCH_MAX == 0 && k < count && k < i + HISTORY_PREFETCH_MAX;
@@ -216,10 +214,10 @@ static void fetch(struct rewind *r, size_t count)
 			       old.state.count > 0 && hold(r, old.state.nodes[0]);
 		if (!is_held && all[i]->is_needed && r->lost_path == NULL)
 			r->lost_path = rt_strdup(all[i]->node.path);
+		app_forget(r->app);
 		history_state_done(&old);
 	}
 	history_prefetch_done(r->app);
-	app_unmute(r->app, fd);
 	for (size_t i = 0; i < count; i++)
 		held_node_free(all[i]);
 	r->lacking.count -= count;
@@ -280,19 +278,19 @@ static void follow_history(struct rewind *r, int64_t to_zxid)
 	struct history_scan scan = scan_until(r, to_zxid, 0);
 	struct path_set olds;
 	rt_set_init(&olds.set);
-	out_flush(&r->app->err);
-	int status, fd = app_mute(r->app);
+	int status;
 	size_t bytes = 0;
 	const struct pando_change *change;
 	while ((status = history_next(r->app, &scan, &change)) == OK && change != NULL) {
 		take_change(r, change, &olds);
 		bytes += length_of(change->before) + length_of(change->after);
 	}
+	app_forget(r->app);
 	history_scan_done(&scan);
 	if (bytes < (size_t)olds.set.count * FETCH_BYTES && bytes + bytes_ahead(r) < AHEAD_BYTES)
 		fetch_by_scan(r, to_zxid, &olds);
 	path_set_clear(&olds);
-	app_unmute(r->app, fd);
+	app_forget(r->app);
 	r->is_lost = status != OK;
 	r->seen_zxid = to_zxid;
 }
@@ -326,13 +324,11 @@ static void hold_keys(struct rewind *r, const struct held_nodes *live)
 	}
 	if (last == NULL)
 		return;
-	out_flush(&r->app->err);
-	int fd = app_mute(r->app);
 	for (const struct pando_past_node *n;
 		(n = peek_old_node(r)) != NULL && path_order(n->path, last) <= 0; r->page_at++)
 		if (is_news(r, n->path))
 			(void)hold(r, n);
-	app_unmute(r->app, fd);
+	app_forget(r->app);
 }
 
 /* ---- Merging ---- */

@@ -10,9 +10,8 @@
 
 void cross_read_accounts(struct app *a, struct accounts_draft *ret)
 {
-	int fd = app_mute(a);
 	(void)users_read(a, ret);
-	app_unmute(a, fd);
+	app_forget(a);
 }
 
 static bool is_of_account(struct rt_slice identity, struct rt_slice *ret_id)

@@ -30,7 +30,7 @@ static int write_users(
 {
 	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	const char *wrong = accounts_draft_print(u, &text);
-	return wrong != NULL ? app_fail(a, REFUSED, "%s", wrong)
+	return wrong != NULL ? app_error(a, REFUSED, "%s", wrong)
 			     : super_node_write(a, node, rt_slice_of(text.p, text.len), ret_raced);
 }
 
@@ -63,7 +63,7 @@ int users_change(struct app *a, users_edit_fn *edit, void *arg)
 		if (!raced)
 			return r;
 	}
-	return app_fail(a, BAD_VERSION, "others keep changing the accounts; try again");
+	return app_error(a, BAD_VERSION, "others keep changing the accounts; try again");
 }
 
 static int set_mode(struct app *a, struct accounts_draft *u, void *required)

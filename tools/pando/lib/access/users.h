@@ -5,10 +5,10 @@
 #include "common/accounts/accounts_draft.h"
 #include "tools/pando/lib/access/super_node.h"
 
-/* OK, or a status after a message; accounts_draft_done either way. They are empty where the servers have none. */
+/* OK, or the status of app_error; accounts_draft_done either way. They are empty where the servers have none. */
 [[nodiscard]] int users_read(struct app *a, struct accounts_draft *ret);
 
-/* OK, or a status after a message, and nothing is written. */
+/* OK, or the status of app_error, and nothing is written. */
 typedef int users_edit_fn(struct app *a, struct accounts_draft *u, void *arg);
 /* Reads, edits and writes the accounts, again if somebody else has changed them meanwhile. */
 [[nodiscard]] int users_change(struct app *a, users_edit_fn *edit, void *arg);

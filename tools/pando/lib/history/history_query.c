@@ -175,7 +175,7 @@ static int ask_member(struct app *a, struct pando *client, struct question *q)
 		if ((r = app_turn(a, wait_ms + RETRY_MS, -1)) != OK)
 			break;
 	}
-	return r == OK ? OK : app_stopped(a, r);
+	return r == OK ? OK : app_stop_error(a, r);
 }
 
 /* A member without a quorum refuses the sync. Its state is stale, so its answers could be wrong. */
@@ -187,7 +187,7 @@ static int catch_up(struct app *a, struct link *l)
 		r = ask_wait(a, k, pando_sync_async(l->client, "/", 0, ask_done, k), "/");
 		result = k->result;
 	} while (result == PANDO_SESSION_EXPIRED);
-	return result == PANDO_OK ? r : app_refused(a, result, NULL);
+	return result == PANDO_OK ? r : app_refusal(a, result, NULL);
 }
 
 /* Opens a->other to one member, with the chroot, and says nothing if that fails. */
@@ -196,11 +196,12 @@ static bool open_other(struct app *a, const char *member, size_t len)
 	AUTO(rt_buf_done) struct rt_buf servers = { .max = SIZE_MAX / 4 };
 	rt_buf_fmt(&servers, "%.*s%s%c", (int)len, member, link_chroot(&a->main), 0);
 	int64_t timeout_ms = a->timeout_ms;
-	int fd = app_mute(a);
 	a->timeout_ms = timeout_ms < OTHER_PATIENCE_MS ? timeout_ms : OTHER_PATIENCE_MS;
+	a->is_probing = true;
 	bool open = app_open(a, &a->other, (const char *)servers.p) == OK &&
 		    catch_up(a, &a->other) == OK;
-	app_unmute(a, fd);
+	a->is_probing = false;
+	app_forget(a);
 	a->timeout_ms = timeout_ms;
 	return open;
 }
@@ -241,7 +242,7 @@ static int ask_others(struct app *a, struct question *q)
 		if (open_other(a, at, len) && other_answers(a, q, &r))
 			return OK;
 		if (r == OK && app_interrupted())
-			r = app_stopped(a, INTERRUPTED);
+			r = app_stop_error(a, INTERRUPTED);
 	}
 	app_close(&a->other);
 	return r;
@@ -286,7 +287,7 @@ static int fail_gap(struct app *a, const struct pando_gap *gap)
 {
 	char text[300];
 	describe_gap(text, sizeof text, gap);
-	return app_fail(a, NO_HISTORY, "%s%s", text,
+	return app_error(a, NO_HISTORY, "%s%s", text,
 		gap->reason == PANDO_GAP_PURGED ? "" : "; " OTHER_MEMBERS);
 }
 
@@ -335,17 +336,17 @@ static int fail_out_of_bounds(struct app *a, const struct question *q)
 		char oldest[MOMENT_SIZE] = "at an unknown time";
 		if (h->oldest_time_ms > 0)
 			moment_text(oldest, h->oldest_time_ms);
-		r = app_fail(a, NO_HISTORY,
+		r = app_error(a, NO_HISTORY,
 			"too old: this server's history begins at zxid 0x%llx (%s); " OTHER_MEMBERS,
 			(unsigned long long)h->oldest_zxid, oldest);
 	} else if (h != NULL && q->result == PANDO_HISTORY_GAP && gap_for(q, h) != NULL) {
 		r = fail_gap(a, gap_for(q, h));
 	} else if (q->result == PANDO_HISTORY_GAP) {
-		r = app_fail(a, NO_HISTORY,
+		r = app_error(a, NO_HISTORY,
 			"the history does not know: that point is among many similar changes, of which only the first "
 			"was kept; choose one before or after them, which `log` shows");
 	} else {
-		r = app_fail(a, NO_HISTORY, "%s", pando_text(q->result));
+		r = app_error(a, NO_HISTORY, "%s", pando_text(q->result));
 	}
 	pando_history_free(bounds.history);
 	return r;
@@ -356,28 +357,28 @@ static int fail_question(struct app *a, const struct question *q)
 	const char *path = q->query != NULL ? q->query->path : NULL;
 	if (q->result == PANDO_UNIMPLEMENTED &&
 		pando_features(a->main.client) & PANDO_READ_ONLY_SERVER)
-		return app_refused(a, PANDO_NOT_READ_ONLY, NULL);
+		return app_refusal(a, PANDO_NOT_READ_ONLY, NULL);
 	if (q->result == PANDO_UNIMPLEMENTED)
-		return app_fail(a, NO_HISTORY,
+		return app_error(a, NO_HISTORY,
 			"the server is a ZooKeeper, which keeps no history; only pandod does");
 	if (q->result == PANDO_HISTORY_OFF)
-		return app_fail(a, NO_HISTORY,
+		return app_error(a, NO_HISTORY,
 			"history is switched off on this server; see history.enable in pando.conf(5)");
 	if (q->result == PANDO_HISTORY_PRUNED || q->result == PANDO_HISTORY_GAP ||
 		q->result == PANDO_HISTORY_AHEAD)
 		return fail_out_of_bounds(a, q);
 	if (q->result == PANDO_HISTORY_AMBIGUOUS)
-		return app_fail(a, NO_HISTORY,
+		return app_error(a, NO_HISTORY,
 			"that time does not mean one state, because a leader's clock was wrong or was set; "
 			"give a zxid instead, which `log` shows");
 	if (q->result == PANDO_NO_AUTH && path != NULL)
-		return app_fail(a, NOT_ALLOWED,
+		return app_error(a, NOT_ALLOWED,
 			"%s: permission denied: its history needs the right to read it, both then and now",
 			path);
 	if (q->result == PANDO_NO_AUTH && q->query != NULL)
-		return app_fail(a, NOT_ALLOWED,
+		return app_error(a, NOT_ALLOWED,
 			"permission denied: another session's history needs a role with the right m");
-	return app_refused(a, q->result, path);
+	return app_refusal(a, q->result, path);
 }
 
 static int ask_or_fail(struct app *a, struct question *q)
@@ -448,14 +449,14 @@ static int resolve_time(struct app *a, const char *option, const char *text,
 	else if (point.kind == PAST_CLOCK)
 		instants = from_local(latest_clock(point.value, now_ms), &q.time_ms);
 	if (instants != 1)
-		return app_fail(a, USAGE,
+		return app_error(a, USAGE,
 			"%s %s: the local clock %s when it was changed; give the date and an offset, such as +01:00",
 			option, text,
 			instants == 0 ? "skipped that time" : "showed that time twice");
 	if (q.time_ms > now_ms + CLOCK_SKEW_MS) {
 		char now[MOMENT_SIZE];
 		moment_text(now, now_ms);
-		return app_fail(a, USAGE,
+		return app_error(a, USAGE,
 			"%s %s: that is in the future; the server's clock says %s", option, text,
 			now);
 	}
@@ -487,14 +488,14 @@ int history_point(struct app *a, const struct history_clock *clock, const char *
 {
 	struct past_point point = { PAST_NOW, 0 };
 	if (text != NULL && !past_parse_point(text, &point))
-		return app_fail(a, USAGE,
+		return app_error(a, USAGE,
 			"%s %s: expected a zxid, an age such as 10m, "
 			"or a time such as 14:31:20 or 2026-12-26T14:31:20Z",
 			option, text);
 	if (point.kind != PAST_NOW && point.kind != PAST_ZXID)
 		return resolve_time(a, option, text, point, clock, ret);
 	if (point.value > clock->zxid)
-		return app_fail(a, USAGE, "%s %s: that is in the future; the newest zxid is 0x%llx",
+		return app_error(a, USAGE, "%s %s: that is in the future; the newest zxid is 0x%llx",
 			option, text, (unsigned long long)clock->zxid);
 	*ret = point.kind == PAST_NOW ? clock->zxid : point.value;
 	return OK;
@@ -528,7 +529,7 @@ static int check_size(struct app *a, const struct history_pages *pages)
 {
 	if (pages == NULL || pages->bytes <= KEPT_BYTES_MAX)
 		return OK;
-	return app_fail(a, REFUSED,
+	return app_error(a, REFUSED,
 		"the answer needs more than 1 GiB of memory; ask about a smaller subtree");
 }
 
@@ -655,7 +656,7 @@ int history_state(struct app *a, struct pando_history_query query, struct histor
 		int r = history_nodes_page(a, query, &page);
 		if (r != OK || page == NULL)
 			return r != OK || count == 0 ? r
-						     : app_refused(a, PANDO_NO_NODE, query.path);
+						     : app_refusal(a, PANDO_NO_NODE, query.path);
 		keep_page(&ret->pages, page);
 		if (check_size(a, &ret->pages) != OK)
 			return REFUSED;
@@ -755,7 +756,7 @@ int history_pair(struct app *a, const char *path, int64_t from_zxid, int64_t to_
 
 int history_fail_unknown(struct app *a, const char *path, const char *consequence)
 {
-	return app_fail(a, NO_HISTORY,
+	return app_error(a, NO_HISTORY,
 		"%s: the history does not know all of its state at that point%s; `log` shows changes that were folded, "
 		"and `history status` the subtrees that have gaps, or are excluded or purged; "
 		"earlier clear values of a secret are only for the super user",

@@ -134,15 +134,15 @@ int64_t record_capacity(struct app *a)
 	if (!(pando_features(a->main.client) & PANDO_HISTORY))
 		return 0;
 	pando_server(a->main.client, member, sizeof member);
-	out_flush(&a->err);
-	int fd = app_mute(a);
 	a->servers = strchr(servers, ',') != NULL ? member : servers;
 	a->timeout_ms = PATIENCE_MS;
+	a->is_probing = true;
 	if (threaded_open(a, &client) == OK)
 		(void)pando_history_status(client, -1, PATIENCE_MS, &status);
 	a->servers = servers;
 	a->timeout_ms = timeout_ms;
-	app_unmute(a, fd);
+	a->is_probing = false;
+	app_forget(a);
 	int64_t bytes = status != NULL ? status->max_bytes : 0;
 	pando_history_free(status);
 	pando_close(client);

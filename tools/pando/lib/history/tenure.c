@@ -66,7 +66,6 @@ int64_t tenure_began_ms(struct app *a, struct tenure t)
 	bool is_known = false;
 	/* Of the nodes that it found there, those that are left; negative while unknown. */
 	int older = -1;
-	int fd = app_mute(a);
 	for (int i = 0; i < CHANGES_MAX && !is_known && history_next(a, &scan, &change) == OK;
 		i++) {
 		if (change == NULL) {
@@ -85,7 +84,7 @@ int64_t tenure_began_ms(struct app *a, struct tenure t)
 		is_known |= older == 0;
 		scan.query.limit = FIRST_PAGE + i; /* so that pages double */
 	}
-	app_unmute(a, fd);
+	app_forget(a);
 	is_known = is_known && scan.hidden == 0;
 	history_scan_done(&scan);
 	return is_known ? began_ms : 0;
@@ -116,10 +115,9 @@ void tenure_name(struct app *a, struct tenure t, char *ret_text, size_t size)
 	struct history_scan scan = { creation_of(t), .optional = true, .may_be_denied = true,
 		.is_local = true };
 	const struct pando_change *change = NULL;
-	int fd = app_mute(a);
 	bool has_address = has_history(a) && history_next(a, &scan, &change) == OK &&
 			   change != NULL && change->address != NULL;
-	app_unmute(a, fd);
+	app_forget(a);
 	(void)snprintf(ret_text, size, "session 0x%llx%s%s", (unsigned long long)t.owner,
 		has_address ? " from " : "", has_address ? change->address : "");
 	history_scan_done(&scan);

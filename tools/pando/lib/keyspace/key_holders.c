@@ -111,7 +111,6 @@ static struct moment attached_at(struct app *a, const struct contender *c)
 	struct moment found = { c->stat.mzxid, c->stat.mtime };
 	struct history_scan scan = { changes_of(c->path, &c->stat), .optional = true };
 	const struct pando_change *change;
-	int fd = app_mute(a);
 	for (int i = 0; i < CHANGES_MAX && found.zxid != c->stat.czxid &&
 			history_next(a, &scan, &change) == OK && change != NULL;
 		i++) {
@@ -120,7 +119,7 @@ static struct moment attached_at(struct app *a, const struct contender *c)
 			change->before->stat->ephemeral_owner != c->stat.ephemeral_owner)
 			break;
 	}
-	app_unmute(a, fd);
+	app_forget(a);
 	history_scan_done(&scan);
 	return found;
 }

@@ -53,6 +53,7 @@ static void load(
 		ret->all = rt_array_grow(ret->all, ret->count, sizeof *ret->all);
 		ret->all[ret->count++] = decode(ks, n->stat, n->data, n->data_len);
 	}
+	app_forget(a);
 	walk_free(w);
 	if (ret->count > 1)
 		qsort(ret->all, ret->count, sizeof *ret->all, by_owner);
@@ -77,6 +78,7 @@ static void find_in_history(struct app *a, const struct keyspace *ks, const char
 		if (found.owner == lease->owner)
 			*lease = found;
 	}
+	app_forget(a);
 	history_scan_done(&scan);
 }
 
@@ -105,13 +107,12 @@ struct lease_name lease_name_of(
 	struct app *a, struct leases *leases, const char *path, int64_t owner, int64_t zxid)
 {
 	struct lease_name lease = { .owner = owner };
-	int fd = app_mute(a);
 	if (a->main.keyspaces == NULL)
 		(void)keyspaces_load(a, &a->main);
+	app_forget(a);
 	const struct keyspace *ks = keyspace_of(&a->main, path);
 	if (ks != NULL)
 		find(a, leases, ks, zxid, &lease);
-	app_unmute(a, fd);
 	return lease;
 }
 

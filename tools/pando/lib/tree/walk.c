@@ -714,7 +714,7 @@ static int wait_for(struct walk *w, struct entry *e)
 {
 	for (;;) {
 		if (w->error != PANDO_OK)
-			return app_refused(w->app, w->error, NULL);
+			return app_refusal(w->app, w->error, NULL);
 		if (e->got != NULL && e->got->missing == 0) {
 			if (!e->got->again)
 				return OK;
@@ -724,7 +724,7 @@ static int wait_for(struct walk *w, struct entry *e)
 		ask_more(w);
 		int r = app_turn(w->app, -1, -1);
 		if (r != OK)
-			return app_stopped(w->app, r);
+			return app_stop_error(w->app, r);
 	}
 }
 
@@ -775,6 +775,7 @@ static void fill_node(struct walk *w, const struct entry *e)
 
 int walk_next(struct walk *w, const struct walk_node **ret)
 {
+	app_report(w->app);
 	for (;;) {
 		step(w);
 		if (w->at == NULL) {

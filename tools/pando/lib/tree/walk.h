@@ -49,7 +49,7 @@ struct walk *walk_new(
 
 /* As walk_new with no flags and all depths, for a caller that wants only the nodes of sessions and leases. In a large
  * subtree it leaves out most others, if the server can say where those are. `depth` and `last` are then unreliable.
- * Call keyspaces_load first. OK, or a status after a message; *ret is for walk_free in any case. */
+ * Call keyspaces_load first. OK, or the status of app_error; *ret is for walk_free in any case. */
 int walk_new_owned(struct app *a, const char *path, struct walk **ret);
 
 /* Waits for the next node, which lives until the next call; *ret is NULL at the end. OK, or a status after a

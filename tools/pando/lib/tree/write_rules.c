@@ -82,13 +82,12 @@ static int find_holders(
 	struct walk *w = walk_new(a, &a->main, path, 0, depth);
 	h->top = path;
 	const struct walk_node *n;
-	int r = OK, fd = app_mute(a);
+	int r = OK;
 	while (r == OK && h->lock == NULL && (r = walk_next(w, &n)) == OK && n != NULL)
 		r = see_node(a, n, asks, h);
 	h->seen = r == OK ? h->seen : 0;
-	app_unmute(a, fd);
 	walk_free(w);
-	return r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
+	return app_optional(a, r);
 }
 
 static char *objection_text(const struct holders *h, enum write_kind write, bool asks)
