@@ -23,6 +23,7 @@ static void drop_blobs(struct feed_batch *b, uint32_t from)
 			rt_blob_unref(c->node.data);
 			rt_blob_unref(c->node.readers);
 			rt_blob_unref(c->node.parent_readers);
+			rt_blob_unref(c->node.earlier_readers);
 		} else if (c->kind == CHANGE_RESULTS) {
 			rt_blob_unref(c->results.bytes);
 		}

@@ -85,6 +85,7 @@ struct change_node {
 	struct rt_slice name; /* last part of the path; empty for the root */
 	bool name_in_data; /* it stands in the memory of the data, behind them, and lives as long */
 	bool is_summarised; /* the audit log has no line for it: see change_key.more_keys */
+	bool has_new_acl; /* a CHANGE_ACL that changes who may read the node */
 	uint8_t keyspace; /* 1 + the id of the keyspace that it is part of; 0 for none */
 	int64_t id;
 	int64_t parent_id;    /* 0 for the root */
@@ -97,6 +98,7 @@ struct change_node {
 	 * where everybody may. References held by the batch. */
 	struct rt_blob *readers;
 	struct rt_blob *parent_readers;
+	struct rt_blob *earlier_readers; /* its own, with has_new_acl */
 	const struct change_past *past; /* NULL without provenance, in a CHANGE_STAT, and beyond max_pasts */
 	const struct change_key *key;   /* NULL unless it is a key */
 };

@@ -193,7 +193,7 @@ static void hook_conditions(struct replica_shard *shard, struct srv_conditions *
 static bool hook_flush(struct replica_shard *shard, bool is_inline, uint32_t watchers)
 {
 	struct run_io *io = (struct run_io *)shard;
-	channel_flush(io->channel, !is_inline && watchers == SRV_ALL_WATCHERS);
+	shard->ports_are_behind = channel_flush(io->channel, !is_inline && watchers == SRV_ALL_WATCHERS);
 	return is_inline ? tr_flush_inline(io->loop) : tr_flush(io->loop, watchers);
 }
 

@@ -268,6 +268,8 @@ uint64_t node_catch_up_pin(const struct node *n);
 void node_note_quiet_clients(struct node *n, int64_t until_ms);
 /* Whether one of this server's I/O threads does not run, although it has been woken. */
 void node_note_hung_shard(struct node *n, bool hangs);
+/* Apply waits for I/O threads that are at work, which counts as progress. */
+void node_note_busy_shards(struct node *n);
 bool node_has_quiet_clients(const struct node *n);
 
 /* For shards, under the tree's lock. */

@@ -154,6 +154,9 @@ void readiness_note_flush(struct node *n, const struct node_event *ev)
 
 void node_note_hung_shard(struct node *n, bool hangs) { n->readiness.shard_hangs = hangs; }
 
+/* Y2. To send a crowd away would only move it to the next member. */
+void node_note_busy_shards(struct node *n) { n->readiness.progress_ms = n->now_ms; }
+
 /* Y5, Y7 */
 bool readiness_yields_to(const struct node *n, uint32_t place)
 {

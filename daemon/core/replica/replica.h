@@ -14,7 +14,8 @@
  *     while those exceed one turn's replies, and other readers get a turn in between. It waits for no client.
  * R6  Likewise, every read and ping waits until its shard has turned the feed into events. So apply waits while that
  *     could be many more than a batch's. After a drain that took too long, it also waits while the feed has as many
- *     changes as the shard can send in good time. So a crowd slows the writers down, and costs no session.
+ *     changes as the shard can send in good time. That counts the time until the ports' thread has taken its part,
+ *     for which apply waits briefly. So a crowd slows the writers down, and costs no session.
  * R7  A client takes whatever it receives as a sign that its session lives, as it does a reply. So each flush begins by
  *     letting go of the connections whose contact has run out, however long the iteration has taken. */
 #ifndef PANDO_REPLICA_H
@@ -38,6 +39,12 @@ struct replica_shard {
 	atomic_llong ran_us; /* when its own thread last made progress */
 	atomic_ullong lasting_watches;
 	atomic_ullong backlog_max; /* R6: changes in the feed; 0 for no limit */
+	atomic_llong hold_until_us; /* R6: apply waits for the ports' thread, at most until then; or 0 */
+	bool ports_are_behind;      /* set by the flush hook: that thread has output to take yet */
+	struct {
+		int64_t began_us;
+		uint64_t changes;
+	} drain; /* the last */
 	/* For the last flush, if that iteration had no other work; else 0. */
 	uint32_t idle_watchers;
 	struct {

@@ -37,7 +37,9 @@ static uint64_t room_for_events(const struct replica *r, uint64_t tail)
 		if (watches == 0)
 			continue;
 		uint64_t changes = backlog_of(r, sh, tail), most = atomic_load(&sh->backlog_max);
-		if (changes * watches > LIMIT_FEED_EVENTS)
+		int64_t hold_until_us = atomic_load(&sh->hold_until_us);
+		if (changes * watches > LIMIT_FEED_EVENTS ||
+			(hold_until_us != 0 && r->hooks.now_us(r->arg) < hold_until_us))
 			return 0;
 		if (most != 0)
 			room = min_u64(room, most - min_u64(most, changes));
@@ -207,6 +209,8 @@ static void check_shards(struct replica *r)
 		hangs |= sh->seen.misses >= SHARD_HUNG_MISSES;
 	}
 	node_note_hung_shard(r->node, hangs);
+	if (!hangs && atomic_load(&r->is_full))
+		node_note_busy_shards(r->node);
 }
 
 int64_t replica_oldest_shard_us(const struct replica *r)

@@ -10,6 +10,8 @@
 #define IDLE_WATCHERS_MAX 256u
 /* R6: well within the contact of the shortest session. Beyond that many changes, other limits hold. */
 #define DRAIN_MAX_US 250000
+#define HEAVY_BYTES (2u << 20) /* of events, which are sent at once, so that their time is known */
+#define HOLD_MAX_US 1000000
 #define BACKLOG_UNLIMITED (UINT64_C(16) * LIMIT_APPLY_CHANGES)
 
 void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_config config)
@@ -88,6 +90,20 @@ static void adapt_backlog(struct replica_shard *sh, uint64_t changes, int64_t to
 		atomic_store(&sh->backlog_max, 2 * most < BACKLOG_UNLIMITED ? 2 * most : 0);
 }
 
+static void end_hold(struct replica_shard *sh)
+{
+	const struct replica *r = sh->replica;
+	int64_t until_us = atomic_load(&sh->hold_until_us);
+	if (until_us == 0)
+		return;
+	int64_t now_us = r->hooks.now_us(r->arg);
+	if (sh->ports_are_behind && now_us < until_us)
+		return;
+	adapt_backlog(sh, sh->drain.changes, min_i64(now_us, until_us) - sh->drain.began_us);
+	atomic_store(&sh->hold_until_us, 0);
+	r->hooks.to_core(r->arg, NULL, false);
+}
+
 static void drain_feed(struct replica_shard *sh)
 {
 	const struct replica *r = sh->replica;
@@ -95,7 +111,7 @@ static void drain_feed(struct replica_shard *sh)
 	if (fed == tail)
 		return;
 	int64_t began_us = r->hooks.now_us(r->arg);
-	uint64_t changes = 0;
+	uint64_t changes = 0, event_bytes = srv_event_bytes(sh->srv);
 	bool has_sent = false;
 	for (; fed < tail; fed++) {
 		changes += r->batches[fed % LIMIT_FEED_BATCHES].change_count;
@@ -111,8 +127,16 @@ static void drain_feed(struct replica_shard *sh)
 		if (fed + 1 < tail)
 			note_progress(sh);
 	}
-	/* Without output on the way, a long drain was a pause, or one large entry. */
-	adapt_backlog(sh, changes, has_sent ? r->hooks.now_us(r->arg) - began_us : 0);
+	bool is_heavy = srv_event_bytes(sh->srv) - event_bytes >= HEAVY_BYTES;
+	if (is_heavy)
+		(void)flush(sh, false, SRV_ALL_WATCHERS);
+	if (is_heavy && sh->ports_are_behind) {
+		sh->drain.began_us = began_us;
+		sh->drain.changes = changes;
+		atomic_store(&sh->hold_until_us, r->hooks.now_us(r->arg) + HOLD_MAX_US);
+	} else { /* without output on the way, a long drain was a pause, or one large entry */
+		adapt_backlog(sh, changes, has_sent || is_heavy ? r->hooks.now_us(r->arg) - began_us : 0);
+	}
 	atomic_store(&sh->fed, tail);
 	if (atomic_load(&r->is_full))
 		r->hooks.to_core(r->arg, NULL, false);
@@ -150,6 +174,8 @@ static bool finish(struct replica_shard *sh, bool is_inline, uint32_t watchers)
 {
 	const struct replica *r = sh->replica;
 	bool is_flushed = flush(sh, is_inline, watchers);
+	if (!is_inline)
+		end_hold(sh);
 	atomic_store_explicit(
 		&sh->lasting_watches, srv_lasting_watches(sh->srv), memory_order_relaxed);
 	route_from_shard(sh);

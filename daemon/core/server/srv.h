@@ -259,6 +259,8 @@ uint32_t srv_watchers_due(const struct srv *s, uint32_t least);
 struct srv_conn *srv_next_due(struct srv *s, uint32_t *inout_watchers);
 /* The watches that may report every change of a batch. */
 uint64_t srv_lasting_watches(const struct srv *s);
+/* Of all watch events so far. */
+uint64_t srv_event_bytes(const struct srv *s);
 /* Its output, in at most `room` pieces, of which none is empty; returns their number. A caller's is one piece. */
 size_t srv_output_pieces(const struct srv_conn *c, struct rt_slice *ret, size_t room);
 /* The first of them, or nothing. */

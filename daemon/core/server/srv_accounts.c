@@ -66,6 +66,7 @@ static bool add_identities(struct srv *s, struct srv_conn *c, const struct accou
 	struct rt_buf id;
 	rt_buf_init(&id, SIZE_MAX);
 	account_put_id(&id, account);
+	withheld_identity_added(s, c);
 	bool fits = conn_add_identity(c, rt_slice_str(ACCOUNT_SCHEME), rt_slice_of(id.p, id.len));
 	rt_buf_done(&id);
 	for (const struct account_entry *e = account; fits && e < account->end; e++)

@@ -230,6 +230,8 @@ static struct srv_conn *asker(const struct srv *s, uint64_t conn)
 bool srv_auth_add(struct srv *s, uint64_t conn, struct rt_slice scheme, struct rt_slice id)
 {
 	struct srv_conn *c = asker(s, conn);
+	if (c != NULL)
+		withheld_identity_added(s, c);
 	if (c == NULL || conn_add_identity(c, scheme, id))
 		return true;
 	s->stats.identities_refused++;

@@ -762,6 +762,7 @@ void srv_reset_conns(struct srv *s)
 }
 
 uint64_t srv_lasting_watches(const struct srv *s) { return s->recursive_count; }
+uint64_t srv_event_bytes(const struct srv *s) { return s->event_bytes; }
 
 bool srv_has_watches(const struct srv *s) { return s->watch_count > 0 || s->key_watch_count > 0; }
 

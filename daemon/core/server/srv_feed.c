@@ -74,7 +74,7 @@ static bool feed_change_seen(struct srv *s, const struct feed_batch *batch, uint
 			listing_change(s, ch);
 			if (ch->kind == CHANGE_DELETED)
 				full_note_deleted(s, ch);
-			if (ch->kind == CHANGE_ACL && s->watch_count > 0)
+			if (ch->node.has_new_acl && s->watch_count > 0)
 				watch_acl_changed(s, &ch->node);
 		}
 		if (s->watch_count > 0 && srv_happened_of(batch, number, s->config.hash_seed, &h))
@@ -191,7 +191,7 @@ static bool change_is_light(const struct srv *s, const struct feed_batch *batch,
 	if (!change_is_node(ch))
 		return ch->kind == CHANGE_SESSION_NUMBER || ch->kind == CHANGE_RESULTS ||
 		       ch->kind == CHANGE_RESULTS_DROPPED;
-	if (ch->kind == CHANGE_ACL && s->watch_count > 0)
+	if (ch->node.has_new_acl && s->watch_count > 0)
 		return false;
 	if (ch->kind != CHANGE_STAT && (state_change_is_policy(ch) || state_change_is_accounts(ch)))
 		return false;

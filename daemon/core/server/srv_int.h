@@ -298,7 +298,7 @@ enum watch_kind {
 	WATCH_RECURSIVE,  /* all but CHILDREN_CHANGED, of the path and everything below */
 };
 #define WATCH_KINDS 4u
-#define WATCH_PACKETS ((1u << 25) - 1) /* numbers of packets begin at 1 again after it */
+#define WATCH_PACKETS ((1u << 24) - 1) /* numbers of packets begin at 1 again after it */
 #define WATCH_LISTS 3u                 /* the last two kinds share one */
 
 struct watch_path;
@@ -311,10 +311,11 @@ struct watch {
 	uint32_t hash;     /* of (connection, path, kind) */
 	uint32_t kind : 2; /* enum watch_kind */
 	uint32_t
-		packet : 25; /* number of the setWatches that it came with; 0 for another request */
+		packet : 24; /* number of the setWatches that it came with; 0 for another request */
 	/* srv_withheld.c */
-	uint32_t withheld : 3;     /* the type of the first event that it is owed, or 0 */
-	uint32_t hides_below : 1;  /* an ACL has withheld an event of a descendant */
+	uint32_t withheld : 3;     /* the type of the event that it is owed, or 0 */
+	uint32_t hides_below : 1;  /* an ACL may have withheld an event of a descendant */
+	uint32_t has_opened_below : 1; /* the client has just come to read such a descendant */
 	uint32_t has_lost_acl : 1; /* its node's ACL has just been set to one that refuses the client */
 };
 
@@ -386,6 +387,7 @@ struct srv {
 	struct rt_list borrowers;
 	int64_t weigh_loans_ms; /* when that is next due */
 
+	uint64_t event_bytes; /* of all events so far */
 	bool reviews_watches; /* a connection needs that */
 	size_t told_bytes; /* of events since the driver was last asked to send them */
 	/* Of the batch that srv_feed is at: what was told of it, and whether part of the next change was. */
@@ -950,7 +952,7 @@ bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint3
 /* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
 bool watch_covers(struct srv *s, struct srv_conn *c, const struct event *e,
 	uint32_t first, uint32_t end);
-/* Takes a CHANGE_ACL. */
+/* Takes a change with has_new_acl. */
 void watch_acl_changed(struct srv *s, const struct change_node *node);
 void watch_done(struct srv *s);
 void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
@@ -959,6 +961,9 @@ void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_he
 /* srv_withheld.c */
 /* An event of that type and path is withheld from the watch. */
 void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice path);
+/* The watch has come from another connection, of which nothing is known. */
+void withheld_renewed(struct srv *s, struct watch *w);
+void withheld_identity_added(struct srv *s, struct srv_conn *c);
 void withheld_roles_changed(struct srv *s);
 /* The watch is on that node, or is recursive and above it. */
 void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_node *node);

@@ -353,6 +353,8 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 	if (w != NULL || watch_add(q->s, q->c, kind, path, q->c->renew.packets)) {
 		if (!shown)
 			note_unseen(q, list, path, now);
+		if (kind >= WATCH_PERSISTENT)
+			withheld_renewed(q->s, w ?: watch_find(q->s, q->c, kind, path));
 		return;
 	}
 	if (!conn_is_plain(q->c))

@@ -134,5 +134,6 @@ void reply_event(struct srv *s, struct srv_conn *c, const struct event *e)
 		s, c, WIRE_XID_NOTIFICATION, gets_event_zxid(s, c) ? e->zxid : -1, 0, bytes);
 	wire_watcher_event_encode(&w, &ev);
 	s->told_bytes += bytes;
+	s->event_bytes += bytes;
 	s->stats.events++;
 }

@@ -1,6 +1,6 @@
 /* Watches whose client may not read what they are about. Their events are withheld, but a client that waits for one
- * must not wait for ever. So when a change of the roles or of an ACL gives the right back, a one-shot watch fires, and a
- * lasting one gets the event of a gap. Nothing is replayed, and those events have no zxid.
+ * must not wait for ever. So when a change of the roles, of an ACL or of its identities gives the right back, a one-shot
+ * watch fires, and a lasting one gets the event of a gap. Nothing is replayed, and those events have no zxid.
  *
  * A change only marks the connections. The review needs the tree, and runs before any read that could show what the
  * events announce. */
@@ -16,50 +16,78 @@ static bool is_refused_by_roles(struct srv *s, const struct watch *w)
 	return conn_access(s, w->conn, WIRE_PERM_READ, path_of(w)).roles == POLICY_REFUSED;
 }
 
+static bool reports_refusals(const struct watch *w)
+{
+	return w->kind >= WATCH_PERSISTENT && !conn_is_plain(w->conn);
+}
+
 static void schedule(struct srv *s, struct srv_conn *c)
 {
 	c->watches.needs_review = s->reviews_watches = true;
 }
 
+/* What the client is owed after one more event. A node that came and went unseen leaves nothing. */
+static unsigned owed_after(unsigned owed, int32_t type)
+{
+	if (type == WIRE_EVENT_DELETED)
+		return owed == WIRE_EVENT_CREATED ? 0 : WIRE_EVENT_DELETED;
+	return owed != 0 ? owed : (unsigned)type;
+}
+
 void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice path)
 {
 	w->conn->watches.has_withheld = true;
-	/* A deleted node's ACL cannot be given back, and exists would tell anybody that it is gone. */
-	if (type == WIRE_EVENT_DELETED && w->kind < WATCH_PERSISTENT)
-		schedule(s, w->conn);
-	if (w->withheld != 0)
-		return;
-	if (path.len == w->path->len || is_refused_by_roles(s, w))
-		w->withheld = (unsigned)type & 7;
+	if (path.len == w->path->len)
+		w->withheld = owed_after(w->withheld, type) & 7;
+	else if (w->withheld == 0 && is_refused_by_roles(s, w))
+		w->withheld = WIRE_EVENT_DATA_CHANGED;
 	else
 		w->hides_below = true;
+	/* A deleted node's ACL cannot be given back, and exists would tell anybody that it is gone. */
+	if (w->withheld == WIRE_EVENT_DELETED && w->kind < WATCH_PERSISTENT)
+		schedule(s, w->conn);
+}
+
+void withheld_renewed(struct srv *s, struct watch *w)
+{
+	w->hides_below = w->kind == WATCH_RECURSIVE;
+	if (reports_refusals(w) && is_refused_by_roles(s, w))
+		schedule(s, w->conn);
+}
+
+void withheld_identity_added(struct srv *s, struct srv_conn *c)
+{
+	if (c->watches.has_withheld)
+		schedule(s, c);
 }
 
 void withheld_roles_changed(struct srv *s)
 {
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		struct srv_conn *c = s->conns[i];
-		if (c != NULL && c->watches.count > 0 &&
-			(c->watches.has_withheld || !conn_is_plain(c)))
+		if (c != NULL && c->watches.count > 0 && (c->watches.has_withheld || !conn_is_plain(c)))
 			schedule(s, c);
 	}
 }
 
+static bool is_reader(struct srv *s, const struct watch *w, struct rt_slice path, struct rt_blob *readers)
+{
+	return conn_may(s, w->conn, WIRE_PERM_READ, path, access_readers(rt_blob_slice(readers)));
+}
+
 void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_node *node)
 {
-	struct srv_conn *c = w->conn;
 	bool is_own = node->path.len == w->path->len;
-	bool may_lose = is_own && w->kind >= WATCH_PERSISTENT && !conn_is_plain(c);
-	if (!may_lose && !w->hides_below && !(is_own && w->withheld != 0))
+	if (is_own ? w->withheld == 0 && !reports_refusals(w) : !w->hides_below)
 		return;
-	bool may_read = conn_may(
-		s, c, WIRE_PERM_READ, node->path, access_readers(rt_blob_slice(node->readers)));
-	/* The mark stays, since other nodes may still be hidden, and be opened later. */
-	if (may_read && w->hides_below)
-		w->withheld = WIRE_EVENT_DATA_CHANGED;
-	w->has_lost_acl = !may_read && may_lose;
-	if (may_read ? w->withheld != 0 : may_lose)
-		schedule(s, c);
+	bool may_read = is_reader(s, w, node->path, node->readers);
+	if (may_read == is_reader(s, w, node->path, node->earlier_readers))
+		return;
+	if (is_own)
+		w->has_lost_acl = !may_read && reports_refusals(w);
+	else /* `hides_below` stays, since other nodes may be opened later */
+		w->has_opened_below |= may_read;
+	schedule(s, w->conn);
 }
 
 static void tell(struct srv *s, const struct watch *w, int32_t type)
@@ -75,25 +103,25 @@ static void release(struct srv *s, struct watch *w, bool exists)
 		return;
 	}
 	w->withheld = 0;
+	w->has_opened_below = false;
 	tell(s, w, exists ? WIRE_EVENT_DATA_CHANGED : WIRE_EVENT_DELETED);
 	if (exists && w->kind == WATCH_PERSISTENT)
 		tell(s, w, WIRE_EVENT_CHILDREN_CHANGED);
 }
 
-/* An ACL that has always refused the watched node is no loss: the nodes below it may be open. */
 static void review(struct srv *s, const struct state *view, struct watch *w)
 {
-	bool reports = w->kind >= WATCH_PERSISTENT && !conn_is_plain(w->conn);
-	if (w->withheld == 0 && !reports)
+	if (w->withheld == 0 && !w->has_opened_below && !reports_refusals(w))
 		return;
 	bool is_refused = is_refused_by_roles(s, w);
-	if (reports && (is_refused || w->has_lost_acl))
+	if (reports_refusals(w) && (is_refused || w->has_lost_acl))
 		tell(s, w, WIRE_EVENT_REFUSED);
 	w->has_lost_acl = false;
-	if (w->withheld == 0 || is_refused)
+	if ((w->withheld == 0 && !w->has_opened_below) || is_refused)
 		return;
 	const struct znode *n = read_find(view, path_of(w));
-	if (n == NULL || conn_may(s, w->conn, WIRE_PERM_READ, path_of(w), state_acl(view, n)))
+	if (n == NULL || w->has_opened_below ||
+		conn_may(s, w->conn, WIRE_PERM_READ, path_of(w), state_acl(view, n)))
 		release(s, w, n != NULL);
 }
 

@@ -547,6 +547,7 @@ int op_set_acl(const struct op_context *c, struct write *w)
 	}
 	struct change_past *past = provenance_past_acl(c, handle);
 	provenance_new_acl(c, past, acl);
+	struct rt_blob *earlier_readers = acl_readers(&s->acls, n->acl);
 	s->digest -= digest_of_stat(s, n);
 	if (c->undo)
 		undo_push(s, UNDO_ACL, handle)->acl = n->acl;
@@ -562,6 +563,9 @@ int op_set_acl(const struct op_context *c, struct write *w)
 		keyspace_update(s, handle, before);
 	s->digest += digest_of_stat(s, n);
 	tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past, before);
+	struct change_node *told = &c->fb->changes[c->fb->change_count - 1].node;
+	told->earlier_readers = earlier_readers;
+	told->has_new_acl = earlier_readers != told->readers;
 	if (c->undo)
 		undo_push(s, UNDO_SET, handle)->block = before;
 	else

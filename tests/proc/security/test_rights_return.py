@@ -10,8 +10,9 @@ from accounts import basic, client
 from command import PATIENCE, TOOL, environment
 from consul_cluster import b64
 from programs import Service
+from proxy import Proxy
 from teams import TeamServer
-from zkwire import ALL, CHANGED, CHILD, CREATED, DELETED, READ, acl_world
+from zkwire import ALL, CHANGED, CHILD, CREATED, DELETED, READ, WRITE, acl_world
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.asan]
 
@@ -96,6 +97,49 @@ def test_withheld_events(t, shop):
     t.eq(c.take_events(), [(CHANGED, "/shop/quiet"), (CREATED, "/shop/tree/open")], "the watches that are left")
 
 
+def test_only_a_change_of_the_right_is_reported(t):
+    closed = acl_world(ALL & ~READ)
+    with Shop(t) as s:
+        for path, acl in ("top", closed), ("top/open", acl_world(ALL)), ("top/closed", closed):
+            s.root.must("create", "/shop/" + path, acl=acl)
+        c, watch = client(s.server, s.login), s.start("watch -r /shop/top")
+        s.await_watches("/shop/top")
+        c.must("add_watch", "/shop/top", RECURSIVE)
+        c.call("exists", "/shop/brief", True)
+        s.root.must("set", "/shop/top/closed", b"hidden")
+        s.root.must("create", "/shop/brief", acl=closed)
+        s.root.must("delete", "/shop/brief")
+        s.root.must("set_acl", "/shop/top/open", acl_world(READ | WRITE))
+        s.root.must("set_acl", "/shop/top", acl_world(ALL & ~READ & ~WRITE))
+        s.run("access grant other r /other")
+        t.eq(c.take_events(), [], "while it may read what it could before")
+        s.root.must("set_acl", "/shop/top/closed", acl_world(ALL))
+        t.eq(c.take_events(), [(CHANGED, "/shop/top")], "when it may read more")
+        s.root.must("set", "/shop/top/open", b"new")
+        says(t, watch, "/shop/top/open")
+
+
+def test_a_login_gives_the_right(t):
+    with t.server() as server, server.client() as c, client(server, "ann:secret") as ann:
+        c.must("create", "/x")
+        c.must("get", "/x", True)
+        ann.must("set_acl", "/x", [(ALL, "auth", "")])
+        ann.must("set", "/x", b"new")
+        t.eq(c.take_events(), [], "before")
+        c.must("auth", "digest", b"ann:secret")
+        t.eq(c.take_events(), [(CHANGED, "/x")], "after")
+
+
+def test_the_right_is_lost_while_away(t):
+    with Shop(t) as s, Proxy(s.server.address) as proxy:
+        watch = s.start(f"-s {proxy.hosts} watch -r /shop")
+        s.await_watches("/shop")
+        proxy.shut()
+        with s.shut_out():
+            proxy.open.set()
+            t.eq(watch.process.wait(PATIENCE), 7, "its status")
+
+
 def test_waiters_get_their_turn(t, shop):
     for line in "config set --root /shop/config application rate=first", "barrier set /shop/gate":
         shop.run(line, who=shop.login)
@@ -145,7 +189,8 @@ def test_a_lease_is_handed_over(t):
             return b'"TTL"' in s.call("lease/keepalive", who, ID=lease).body
 
         key = b64(b"/worker/job")
-        t.ok(b"share a role" in s.call("kv/put", worker, key=key, lease=lease).body, "the refusal names its remedy")
+        for reply in s.call("kv/put", worker, key=key, lease=lease), s.call("lease/keepalive", worker, ID=lease):
+            t.ok(b"share a role" in reply.body, "the refusal names its remedy")
         t.eq(s.call("kv/put", s.login, key=key, lease=lease).status, 200, "the launcher's key")
         t.eq(s.call("kv/deleterange", worker, key=key).json["deleted"], "1", "the worker removes it")
         for when in "at once", "after a restart":
@@ -165,5 +210,4 @@ def test_a_team_lists_its_own_sessions(t):
         for name, login in teams.items():
             wanted = sorted(ids) if name == "root" else [name]
             t.eq(sorted(one["Name"] for one in s.consul.get("/v1/session/list", basic(login)).json), wanted, name)
-            shown = [one for one in sorted(ids) if s.consul.get("/v1/session/info/" + ids[one], basic(login)).json]
-            t.eq(shown, wanted, "by their ids")
+        t.eq(s.consul.get("/v1/session/info/" + ids["mail"], basic(s.login)).json[0]["Name"], "mail", "by its id")

@@ -58,13 +58,19 @@ static bool may_read_node(struct key_pass *pass, const struct znode *n)
 		       pass_node_permits(pass, access, n, POLICY_WRITE_RIGHTS));
 }
 
-/* As for a renewal, one key says whose a session is. etcd lets everybody see its leases' ids and times. */
 static bool admits(struct key_pass *pass, int64_t id)
+{
+	return keyspace_lease_admits(pass->ks, id, conn_caller(pass->s, pass->c));
+}
+
+/* As for a renewal, one key says whose a session is. A caller that has its id from a key may still ask who holds that.
+ * etcd lists all ids. */
+static bool is_listed(struct key_pass *pass, int64_t id)
 {
 	struct keyspace_scan scan;
 	keyspace_scan_lease(pass->ks, id, NULL, &scan);
 	if (scan.left == 0 || pass->space->dialect == KEYS_DIALECT_ETCD)
-		return keyspace_lease_admits(pass->ks, id, conn_caller(pass->s, pass->c));
+		return admits(pass, id);
 	struct keys_span key = { .key = keyspace_key(keyspace_scan_next(&scan)) };
 	struct rt_slice path = pass_path(pass, key);
 	return pass_node_permits(pass, conn_access(pass->s, pass->c, WIRE_PERM_WRITE, path),
@@ -93,7 +99,7 @@ static enum key_outcome list_leases(struct lease_read *read, struct key_pass *pa
 			return KEY_DENIED;
 		struct keys_lease_state state =
 			keyspace_lease_state(pass->ks, n, pass->s->given.wall_ms);
-		if (admits(pass, state.lease.id)) {
+		if (is_listed(pass, state.lease.id)) {
 			RT_APPEND(&read->items, keys_lease_state, &state);
 			read->count++;
 		}

@@ -184,6 +184,9 @@ enum served lease_renew_serve(
 
 	if (lease == NULL) {
 		pass_reply(pass, h->xid, pass_header(pass, KEYS_STATUS_LEASE_NOT_FOUND), 0);
+	} else if (q.space.dialect == KEYS_DIALECT_ETCD &&
+		   !keyspace_lease_admits(pass->ks, q.id, conn_caller(pass->s, pass->c))) {
+		pass_reply(pass, h->xid, pass_header(pass, KEYS_STATUS_FOREIGN_LEASE), 0);
 	} else if (!may_renew(pass, q.id, true)) {
 		pass_refuse(pass, h, KEY_DENIED);
 	} else {

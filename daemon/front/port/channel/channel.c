@@ -427,13 +427,13 @@ static void mark_due(struct channel *ch, bool is_complete)
 		mark_pending(ch, srv_conn_user(c));
 }
 
-void channel_flush(struct channel *ch, bool is_complete)
+bool channel_flush(struct channel *ch, bool is_complete)
 {
 	if (ch == NULL)
-		return;
+		return false;
 	mark_due(ch, is_complete);
 	if (rt_list_empty(&ch->pending) && srv_internal_watchers(ch->shard) == 0)
-		return;
+		return false;
 	pthread_mutex_lock(&ch->mutex);
 	bool client_left = ch->client_left;
 	if (client_left) {
@@ -449,7 +449,8 @@ void channel_flush(struct channel *ch, bool is_complete)
 		link_output(ch, rt_list_entry(ch->pending.next, struct link, pending), client_left);
 
 	pthread_mutex_lock(&ch->mutex);
-	ch->shard_waits = !rt_list_empty(&ch->pending) || srv_internal_watchers(ch->shard) > 0;
+	bool is_left = !rt_list_empty(&ch->pending) || srv_internal_watchers(ch->shard) > 0;
+	ch->shard_waits = is_left;
 	ch->undelivered += ch->replies.len + ch->lent_bytes;
 	if (ch->replies.len > POOL_SMALL_BYTES && !client_left) {
 		ch->charged += ch->replies.len * SRV_CALLER_EXPANSION;
@@ -463,4 +464,5 @@ void channel_flush(struct channel *ch, bool is_complete)
 	pthread_mutex_unlock(&ch->mutex);
 	if (signal)
 		(void)eventfd_write(ch->fd, 1); /* a full counter is readable too */
+	return is_left;
 }

@@ -57,7 +57,8 @@ void channel_leave(struct channel *ch);
 /* Gives the shard what the client has submitted: once a turn, before srv_work. */
 void channel_receive(struct channel *ch);
 /* Hands the client the shard's output and closes finished connections: wherever tr_flush is due. Unless
- * `is_complete`, it leaves most of a crowd's events, and the client wakes the shard when it is ready for more. */
-void channel_flush(struct channel *ch, bool is_complete);
+ * `is_complete`, it leaves most of a crowd's events, and the client wakes the shard when it is ready for more.
+ * Returns whether output is left. */
+bool channel_flush(struct channel *ch, bool is_complete);
 
 #endif
