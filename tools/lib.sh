@@ -209,7 +209,7 @@ export ASAN_OPTIONS=${ASAN_OPTIONS:-abort_on_error=1:detect_stack_use_after_retu
 export UBSAN_OPTIONS=${UBSAN_OPTIONS:-halt_on_error=1:abort_on_error=1:print_stacktrace=1}
 export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1:allocator_may_return_null=1}
 
-# What suits each sanitizer: meson's options, and the markers for pytest. The rest says nothing new there, or is too slow.
+# What suits each sanitizer: meson's options, and the markers for pytest. The rest says nothing new, or is too slow.
 ADDRESS_TESTS=(--no-suite={long,no_asan})
 ADDRESS_MARKERS='not (long or apps or hosts or install or interop or no_asan)'
 THREAD_TESTS=(--suite=threads)

@@ -48,8 +48,8 @@ pytest_in() { BUILD=$1 "$PYTHON" -m pytest "${@:2}"; }
 # timeouts. Builds use their idle time at low priority, but meson's tests, which fill the cores, run after them.
 run_pytest() {
 	local status=0
-	timed "$1" "$2" pytest_in "$1" --no-build "--results=$1/meson-logs/$2.json" "--commit=$commit" -m "$3" "${@:4}" ||
-		status=$?
+	timed "$1" "$2" pytest_in "$1" --no-build "--results=$1/meson-logs/$2.json" "--commit=$commit" \
+		-m "$3" "${@:4}" || status=$?
 	# 1 says that a test has failed, which the log shows too.
 	((status <= 1)) || die "the tests of $1 could not be run"
 }

@@ -223,8 +223,8 @@ struct past_step {
 	enum past_action action;
 	const char *path;
 	const struct pando_past_node *then, *now; /* one may be NULL */
-	const struct pando_past_node
-		*parent;      /* of a create, as it is now; NULL if the plan has not seen it */
+	/* Of a create, as it is now; NULL if the plan has not seen it. */
+	const struct pando_past_node *parent;
 	bool follows_interim; /* an earlier step has given the node a temporary ACL */
 	bool inherits_acl;    /* a create: its old ACL gives what an ancestor has lost since */
 	bool narrows_acl;     /* likewise, but `then` keeps the identities that it names */

@@ -22,8 +22,8 @@ struct past_access {
 	struct past_places given_acl; /* by the plan */
 };
 
-/* Narrows the ACLs of the plan's creates, as far as it can. True if it needs to know about `path` to go on. At the end it
- * adds a conflict if that leaves a node without an owner, which may move the steps. */
+/* Narrows the ACLs of the plan's creates, as far as it can. True if it needs to know about `path` to go on. At the end
+ * it adds a conflict if that leaves a node without an owner, which may move the steps. */
 bool past_access_next(struct past_access *a, struct past_plan *plan);
 /* Takes each change of that node after since_zxid, newest first and with ACLs. */
 void past_access_take(struct past_access *a, const struct pando_change *change);

@@ -1,6 +1,6 @@
 pki_deps = [dependency('libssl', version: '>=3.0'), dependency('libcrypto')]
 pki_lib = static_library('pando_pki',
-  'aside.c', 'tls_bundle.c', 'tls_error.c', 'tls_files.c', 'tls_key_pair.c', 'tls_pkcs12.c', 'tls_revoked_key.c',
+  'file_task.c', 'tls_bundle.c', 'tls_error.c', 'tls_files.c', 'tls_key_pair.c', 'tls_pkcs12.c', 'tls_revoked_key.c',
   'tls_stream.c', 'tls_trust.c',
   include_directories: root_inc, dependencies: pki_deps)
 pki_dep = declare_dependency(link_with: pki_lib, include_directories: root_inc, dependencies: pki_deps)

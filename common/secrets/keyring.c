@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/pki/aside.h"
+#include "common/pki/file_task.h"
 #include "common/pki/tls_files.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_hex.h"
@@ -241,7 +241,7 @@ static void free_rereading(void *arg)
 	free(r);
 }
 
-static struct aside *start_rereading(const struct keyring *ring)
+static struct file_task *start_rereading(const struct keyring *ring)
 {
 	struct rereading *r = calloc(1, sizeof *r);
 	if (r == NULL || (r->ring.path = strdup(ring->path)) == NULL) {
@@ -249,13 +249,13 @@ static struct aside *start_rereading(const struct keyring *ring)
 		return NULL;
 	}
 	r->ring.seen = ring->seen;
-	return aside_start(reread, free_rereading, r);
+	return file_task_start(reread, free_rereading, r);
 }
 
 /* False while the read is under way. */
-static bool take_rereading(struct keyring *ring, struct aside **inout_pending)
+static bool take_rereading(struct keyring *ring, struct file_task **inout_pending)
 {
-	struct rereading *r = *inout_pending != NULL ? aside_await(*inout_pending) : NULL;
+	struct rereading *r = *inout_pending != NULL ? file_task_await(*inout_pending) : NULL;
 	if (r == NULL)
 		return *inout_pending == NULL;
 	if (r->has_changed) {
@@ -263,12 +263,12 @@ static bool take_rereading(struct keyring *ring, struct aside **inout_pending)
 		*ring = r->ring;
 		r->ring = (struct keyring){ .keys = NULL };
 	}
-	aside_free(*inout_pending);
+	file_task_free(*inout_pending);
 	*inout_pending = NULL;
 	return true;
 }
 
-void keyring_refresh_aside(struct keyring *ring, struct aside **inout_pending)
+void keyring_refresh_bounded(struct keyring *ring, struct file_task **inout_pending)
 {
 	if (!take_rereading(ring, inout_pending))
 		return;

@@ -42,9 +42,9 @@ bool keyring_parse(const char *name, const char *text, size_t len, struct keyrin
 bool keyring_read(const char *path, struct keyring *ret, struct cipher_error *ret_error);
 /* Reads the file again if it has changed, which invalidates pointers to keys. After a failure the ring is as it was. */
 bool keyring_refresh(struct keyring *ring, struct cipher_error *ret_error);
-/* The same for a loop that must not hang. *inout_pending is a read that has not ended, or NULL, for aside_free. */
-struct aside;
-void keyring_refresh_aside(struct keyring *ring, struct aside **inout_pending);
+/* The same for a loop that must not hang. *inout_pending is a read that has not ended, or NULL, for file_task_free. */
+struct file_task;
+void keyring_refresh_bounded(struct keyring *ring, struct file_task **inout_pending);
 /* Overwrites the keys, and leaves the ring empty. */
 void keyring_done(struct keyring *ring);
 

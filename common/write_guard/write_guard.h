@@ -58,7 +58,8 @@ struct set_verdict {
 	char property[GUARD_PROPERTY_SIZE]; /* the start of that secret's name in a layer, or "" */
 	int32_t version;                    /* to send */
 	bool is_retried; /* after BAD_VERSION, which then comes from the guard's condition */
-	/* With is_in_server, these three are sent as the set's guard. Otherwise `persists` says that an amend must follow. */
+	/* With is_in_server, these three are sent as the set's guard. Otherwise `persists` says that an amend
+	 * must follow. */
 	bool is_in_server;
 	bool spares_secret, persists;
 	int64_t mzxid;

@@ -17,8 +17,8 @@ struct tls_store {
 
 struct tls_settings {
 	struct tls_store key_store, trust_store;
-	/* Where they are given, these replace the two above for one role: the first when a member dials, and the second for
-	 * the certificates of those who connect. */
+	/* Where they are given, these replace the two above for one role: the first when a member dials, and the
+	 * second for the certificates of those who connect. */
 	struct tls_store client_key_store, server_trust_store;
 	char *key_file; /* the private key, if the key store has only certificates */
 	char *crl_file;

@@ -194,8 +194,9 @@ void dial_close(struct cl *cl, struct cl_attempt *a, enum pando_reason reason, c
 	if (a->stage == ATTEMPT_FREE)
 		return;
 	a->stage = ATTEMPT_FREE;
-	a->link =
-		(struct cl_link){ .id = ++cl->dial.version, .server = a->link.server, .why = why, .reason = reason };
+	a->link = (struct cl_link){
+		.id = ++cl->dial.version, .server = a->link.server, .why = why, .reason = reason
+	};
 	cl->dial.due_ms = 0;
 }
 

@@ -134,7 +134,7 @@ void lp_done(struct lp *lp)
 	lp_secret_free(lp->identity);
 	for (uint32_t slot = 0; slot < lp->links_used; slot++)
 		tls_stream_free(lp->links[slot].tls);
-	aside_free(lp->tls_reload);
+	file_task_free(lp->tls_reload);
 	tls_config_unref(lp->tls_config);
 	cl_release(lp->names);
 	cl_release(lp->servers);
@@ -363,7 +363,7 @@ static void connect_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
 	if (!same_link(lp, k, cl))
 		return;
 	if (lp->tls_config != NULL)
-		tls_config_reload_aside(lp->tls_config, &lp->tls_reload);
+		tls_config_reload_bounded(lp->tls_config, &lp->tls_reload);
 	struct tls_error error;
 	if (!tls_stream_open(
 		    lp->tls_config, k->sock, lp->servers[k->server].host, &k->tls, &error)) {

@@ -15,7 +15,7 @@
 #include <pthread.h>
 #include <sys/socket.h>
 
-#include "common/pki/aside.h"
+#include "common/pki/file_task.h"
 #include "libclient/core/cl.h"
 #include "libclient/loop/lp_secret.h"
 #include "libclient/tls/tls_connect.h"
@@ -91,7 +91,7 @@ struct lp {
 		bool is_awaited; /* a login waits for the proof */
 		bool should_move; /* to a new connection, once this one's requests are answered */
 	} rotation;
-	struct aside *tls_reload;           /* the latest, or NULL */
+	struct file_task *tls_reload;           /* the latest, or NULL */
 	struct lp_exchange *exchange;       /* of this connection's login */
 	bool login_starved;                 /* of memory or a thread */
 

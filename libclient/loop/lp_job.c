@@ -61,7 +61,7 @@ struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
 		job->address[0] = *probe;
 	job->tls_config = probe ? tls_config_ref(lp->tls_config) : NULL;
 	job->wake_fd = lp_fd_copy(lp->wake_fd);
-	if (job->wake_fd < 0 || !aside_thread_start(job_main, job)) {
+	if (job->wake_fd < 0 || !thread_start_detached(job_main, job)) {
 		job->refs = 1;
 		lp_job_free(job);
 		return NULL;

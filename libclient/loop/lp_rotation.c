@@ -114,7 +114,8 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 	r->should_move &= is_up;
 	if (r->should_move && cl_drain(cl)) {
 		r->should_move = false;
-		lp_set_trouble(lp, PANDO_REASON_NEW_PASSWORD, "reconnecting to log in with a new password");
+		lp_set_trouble(lp, PANDO_REASON_NEW_PASSWORD,
+			"reconnecting to log in with a new password");
 		cl_lost(cl, cl_slot(cl), now_ms);
 		return;
 	}

@@ -133,7 +133,7 @@ struct lp_exchange *lp_exchange_new(
 	exchange->wake_fd = lp_fd_copy(wake_fd);
 	exchange->refs = 2;
 	if (exchange->credentials != NULL && exchange->wake_fd >= 0 &&
-		aside_thread_start(exchange_main, exchange))
+		thread_start_detached(exchange_main, exchange))
 		return exchange;
 	exchange->refs = 1;
 	lp_exchange_free(exchange);

@@ -66,7 +66,7 @@ void lp_secret_free(struct lp_secret *secret)
 {
 	if (secret == NULL)
 		return;
-	aside_free(secret->reading);
+	file_task_free(secret->reading);
 	free(secret->path);
 	explicit_bzero(secret, sizeof *secret);
 	cl_release(secret);
@@ -87,7 +87,7 @@ static void start_reading(struct lp_secret *secret)
 		return;
 	reading->copy.form = secret->form;
 	memcpy(reading->path, secret->path, size);
-	secret->reading = aside_start(read_file, release, reading);
+	secret->reading = file_task_start(read_file, release, reading);
 }
 
 /* False while a read is under way. */
@@ -95,13 +95,14 @@ static bool take_reading(struct lp_secret *secret, bool waits)
 {
 	if (secret->reading == NULL)
 		return true;
-	const struct lp_reading *reading = (waits ? aside_await : aside_poll)(secret->reading);
+	const struct lp_reading *reading =
+		(waits ? file_task_await : file_task_poll)(secret->reading);
 	if (reading == NULL)
 		return false;
 	secret->stale = reading->copy.stale;
 	if (secret->stale.text[0] == '\0')
 		memcpy(secret->value, reading->copy.value, sizeof secret->value);
-	aside_free(secret->reading);
+	file_task_free(secret->reading);
 	secret->reading = NULL;
 	return true;
 }

@@ -13,7 +13,7 @@ struct lp_secret {
 	char value[2 * TLS_PASSWORD_BYTES];  /* a password, or SCHEME:ID */
 	char in_use[2 * TLS_PASSWORD_BYTES]; /* the SCHEME:ID that the session has; or empty */
 	struct tls_error stale;              /* why the last read failed, or empty */
-	struct aside *reading;               /* not taken yet, or NULL */
+	struct file_task *reading;           /* not taken yet, or NULL */
 };
 
 /* Reads the file for the first time. 0, PANDO_NO_MEMORY, or PANDO_INVALID with *ret_error. */

@@ -11,7 +11,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
-#include "common/pki/aside.h"
+#include "common/pki/file_task.h"
 #include "common/pki/tls_files.h"
 #include "common/pki/tls_key_pair.h"
 #include "common/pki/tls_trust.h"
@@ -163,14 +163,14 @@ void tls_config_reload(struct tls_config *config)
 static void run_reload(void *config) { tls_config_reload(config); }
 static void end_reload(void *config) { tls_config_unref(config); }
 
-void tls_config_reload_aside(struct tls_config *config, struct aside **inout_last)
+void tls_config_reload_bounded(struct tls_config *config, struct file_task **inout_last)
 {
-	if (*inout_last != NULL && aside_poll(*inout_last) == NULL)
+	if (*inout_last != NULL && file_task_poll(*inout_last) == NULL)
 		return;
-	aside_free(*inout_last);
-	*inout_last = aside_start(run_reload, end_reload, tls_config_ref(config));
+	file_task_free(*inout_last);
+	*inout_last = file_task_start(run_reload, end_reload, tls_config_ref(config));
 	if (*inout_last != NULL)
-		(void)aside_await(*inout_last);
+		(void)file_task_await(*inout_last);
 }
 
 /* Runs after the first load, so that its errors name the files as the user did. */

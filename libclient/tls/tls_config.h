@@ -21,9 +21,9 @@ void tls_config_unref(struct tls_config *config);
 
 /* Loads the files again if they have changed, unless another thread is at it. NULL is fine. */
 void tls_config_reload(struct tls_config *config);
-/* The same for a loop that must not hang. *inout_last is its previous reload or NULL, for aside_free. */
-struct aside;
-void tls_config_reload_aside(struct tls_config *config, struct aside **inout_last);
+/* The same for a loop that must not hang. *inout_last is its previous reload or NULL, for file_task_free. */
+struct file_task;
+void tls_config_reload_bounded(struct tls_config *config, struct file_task **inout_last);
 
 /* A client connection that will verify the server as `host`, for SSL_free; or NULL. If the last reload found the files
  * unusable, as in the middle of an update, the old ones stay in use and *ret_error says why; otherwise success leaves

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/pki/aside.h"
+#include "common/pki/file_task.h"
 #include "common/settings/settings_view.h"
 #include "common/settings/spring_keys.h"
 #include "common/secrets/wiped_text.h"
@@ -28,7 +28,7 @@ struct pando_settings {
 
 	struct table table;
 	struct keyring ring;
-	struct aside *ring_read;
+	struct file_task *ring_read;
 	struct table_secrets secrets; /* its ring is NULL if there is none */
 };
 
@@ -39,7 +39,7 @@ static void settings_destroy(struct rc_object *o)
 	free(s->failed_path);
 	table_done(&s->table);
 	layer_names_free(s->secrets.paths);
-	aside_free(s->ring_read);
+	file_task_free(s->ring_read);
 	keyring_done(&s->ring);
 }
 
@@ -166,7 +166,7 @@ static void refresh_keyring(struct pando_settings *s)
 	int cancel_state;
 	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state); /* it would keep the mutex */
 	if (s->secrets.ring != NULL)
-		keyring_refresh_aside(&s->ring, &s->ring_read);
+		keyring_refresh_bounded(&s->ring, &s->ring_read);
 	pthread_setcancelstate(cancel_state, NULL);
 }
 

@@ -119,7 +119,8 @@ class Bench:
 def versions():
     return (f"The programs are {compare_report.zookeeper()}, "
             f"Curator {compare_report.java_version('curator', 'libcurator-recipes-java')}, "
-            f"etcd {figures.version('etcd', '--version')}, Vault {figures.version(apps.program('vault'), 'version')} and "
+            f"etcd {figures.version('etcd', '--version')}, "
+            f"Vault {figures.version(apps.program('vault'), 'version')} and "
             f"ClickHouse {figures.version('dpkg-query', '-W', 'clickhouse-server')}.")
 
 

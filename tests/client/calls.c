@@ -348,6 +348,7 @@ static void test_nobody_there(void)
 	for (int i = 0; i < 1000 && (pando_trouble(c, text, sizeof text), text[0] == '\0'); i++)
 		CHECK_IS(pando_wait(c, 100), PANDO_TIMED_OUT);
 	CHECK(text[0] != '\0');
+	CHECK(pando_trouble_reason(c) == PANDO_REASON_UNREACHABLE);
 	CHECK(pando_session_left(c) == 0);
 	pando_close(c);
 	CHECK(k.n == 2 && k.bad == 1 && k.kinds[PANDO_STATE_CLOSED] == 1);

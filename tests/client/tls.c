@@ -98,6 +98,7 @@ static void test_unusable_settings_never_mean_plain_text(void)
 		PANDO_TLS_FAILED);
 	pando_trouble(c, why, sizeof why);
 	CHECK(strstr(why, "no-such-file") != NULL);
+	CHECK(pando_trouble_reason(c) == PANDO_REASON_SETTINGS);
 	CHECK(pando_start(c) == PANDO_TLS_FAILED && pando_start_thread(c) == PANDO_TLS_FAILED);
 	pando_close(c);
 }

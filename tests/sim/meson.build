@@ -71,7 +71,8 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
     'bad-disks', 'hung-followers', 'hung-state-files', 'saturated-disks', 'all-stall', 'small-member', 'reconfigs',
     'shorter-timeout', 'late-handshake', 'missed-move', 'handshakes',
     'resynced-holder', 'deaf-former-member', 'lost-answers', 'late-restart', 'rebooted-host', 'orderly-restart']
-  test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'no_asan', timeout: 300)
+  test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'no_asan',
+    timeout: 300)
 endforeach
 # A follower stalls in the middle of a snapshot, and the log moves on.
 test('sim outdated snapshot', sim_exe, args: ['--seed', '900000571', '--count', '1'], suite: 'no_asan', timeout: 300)
@@ -97,8 +98,8 @@ endforeach
 test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'], suite: 'no_asan', timeout: 300)
 # A clogged link swallows the first chunk of a snapshot.
 test('sim swallowed chunk', sim_exe, args: ['--seed', '410017295', '--count', '1'], suite: 'no_asan', timeout: 300)
-test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'no_asan',
-  timeout: 300)
+test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'],
+  suite: 'no_asan', timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'no_asan',
   timeout: 300)
 

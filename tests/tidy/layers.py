@@ -25,7 +25,8 @@ FRAME = FLOOR + ["tools/pando/cli/", "tools/config_file/config_file.h", "pando/"
 LIB = "tools/pando/lib/"
 LIBRARY = FRAME + [LIB]
 # The library's directories and loose files, lowest first. None may include a later one.
-LIB_ORDER = ["plan/", "wire/", "four.", "cons.", "config_author.", "setup/", "job/", "secrets/", "tree/", "history/",
+LIB_ORDER = ["plan/", "wire/", "four_code.", "four.", "cons.", "config_author.", "setup/", "job/", "secrets/",
+             "tree/", "history/",
              "keyspace/", "access/", "dispatch."]
 
 # Folder: what it may include of the project (a folder ends in /) beside itself, and of the system. The most
@@ -113,7 +114,7 @@ LAYERS = {
     ),
     "daemon/front/v1/": (
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/os/os_json.h", "daemon/core/state/view.h",
-                 WIRE, KEYS],
+                 "daemon/os/os_clock.h", WIRE, KEYS, DISK],
         ANY_SYSTEM,
     ),
     "daemon/archive/": (FLOOR + STORE + ["daemon/base/", "daemon/core/recent/key_page.h", KEYSPACE, KEYS, DISK,
@@ -172,7 +173,7 @@ LIBRARIES = {
                   "daemon/net/http/",
                   "daemon/os/", "daemon/admin/", "tools/"],
     "pthread.h": ["daemon/front/port/channel/", "daemon/front/etcd/etcd_hasher.c", "daemon/net/http/http_int.h",
-                  "libclient/tls/tls_config.c",
+                  "libclient/tls/tls_config.c", "common/pki/file_task.c",
                   "daemon/disk/data/data_load.c", "daemon/os/", "daemon/net/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,
     "stdatomic.h": ["daemon/front/etcd/etcd_call.c", "daemon/front/etcd/etcd_hasher.c",

@@ -39,8 +39,9 @@ struct replica_shard {
 	atomic_llong ran_us; /* when its own thread last made progress */
 	atomic_ullong lasting_watches;
 	atomic_ullong backlog_max; /* R6: changes in the feed; 0 for no limit */
-	atomic_llong hold_until_us; /* R6: apply waits for the ports' thread, at most until then; or 0 */
-	bool ports_are_behind;      /* set by the flush hook: that thread has output to take yet */
+	/* R6: apply waits for the ports' thread, at most until then; or 0. */
+	atomic_llong hold_until_us;
+	bool ports_are_behind; /* set by the flush hook: that thread has output to take yet */
 	struct {
 		int64_t began_us;
 		uint64_t changes;

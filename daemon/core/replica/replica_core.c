@@ -28,7 +28,7 @@ static uint64_t backlog_of(const struct replica *r, const struct replica_shard *
 }
 
 /* R6: the changes that the feed has room for, or 0. A shard with lasting watches is woken for every batch. */
-static uint64_t room_for_events(const struct replica *r, uint64_t tail)
+static uint64_t space_for_events(const struct replica *r, uint64_t tail)
 {
 	uint64_t room = UINT64_MAX;
 	for (uint32_t i = 0; i < r->shard_count; i++) {
@@ -62,7 +62,7 @@ static bool reclaim_batches(struct replica *r)
 		r->spares[r->spare_count++] = *b;
 	}
 	return tail - seen < LIMIT_FEED_BATCHES && atomic_load(&r->feed_bytes) < LIMIT_FEED_BYTES &&
-	       !has_many_captures(r) && room_for_events(r, tail) > 0;
+	       !has_many_captures(r) && space_for_events(r, tail) > 0;
 }
 
 /* R3. The other shards see the batch when they next run, but none may sleep until the feed is full. */
@@ -115,7 +115,7 @@ static void apply_batch(struct replica *r, bool is_snapshot, bool is_short_of_me
 	else
 		feed_init(b);
 	b->spares_key_pasts = is_short_of_memory;
-	b->max_changes = (uint32_t)min_u64(room_for_events(r, tail), LIMIT_APPLY_CHANGES + 1);
+	b->max_changes = (uint32_t)min_u64(space_for_events(r, tail), LIMIT_APPLY_CHANGES + 1);
 	uint64_t applied = node_applied_index(r->node);
 	r->hooks.begin_batch(r->arg, b, is_snapshot);
 	/* A swap changes no data, so only the shards are told. The key history would keep the old values alive. */

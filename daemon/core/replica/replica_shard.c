@@ -135,7 +135,8 @@ static void drain_feed(struct replica_shard *sh)
 		sh->drain.changes = changes;
 		atomic_store(&sh->hold_until_us, r->hooks.now_us(r->arg) + HOLD_MAX_US);
 	} else { /* without output on the way, a long drain was a pause, or one large entry */
-		adapt_backlog(sh, changes, has_sent || is_heavy ? r->hooks.now_us(r->arg) - began_us : 0);
+		adapt_backlog(
+			sh, changes, has_sent || is_heavy ? r->hooks.now_us(r->arg) - began_us : 0);
 	}
 	atomic_store(&sh->fed, tail);
 	if (atomic_load(&r->is_full))

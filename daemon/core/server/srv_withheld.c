@@ -1,6 +1,6 @@
 /* Watches whose client may not read what they are about. Their events are withheld, but a client that waits for one
- * must not wait for ever. So when a change of the roles, of an ACL or of its identities gives the right back, a one-shot
- * watch fires, and a lasting one gets the event of a gap. Nothing is replayed, and those events have no zxid.
+ * must not wait for ever. So when a change of the roles, of an ACL or of its identities gives the right back, a
+ * one-shot watch fires, and a lasting one gets the event of a gap. Nothing is replayed, and those events have no zxid.
  *
  * A change only marks the connections. The review needs the tree, and runs before any read that could show what the
  * events announce. */
@@ -65,12 +65,14 @@ void withheld_roles_changed(struct srv *s)
 {
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		struct srv_conn *c = s->conns[i];
-		if (c != NULL && c->watches.count > 0 && (c->watches.has_withheld || !conn_is_plain(c)))
+		if (c != NULL && c->watches.count > 0 &&
+			(c->watches.has_withheld || !conn_is_plain(c)))
 			schedule(s, c);
 	}
 }
 
-static bool is_reader(struct srv *s, const struct watch *w, struct rt_slice path, struct rt_blob *readers)
+static bool is_reader(
+	struct srv *s, const struct watch *w, struct rt_slice path, struct rt_blob *readers)
 {
 	return conn_may(s, w->conn, WIRE_PERM_READ, path, access_readers(rt_blob_slice(readers)));
 }

@@ -13,7 +13,6 @@
  *     that the request was lost, and would never release what it then acquired */
 #include "daemon/front/v1/api_line.h"
 
-#include "schema/disk_gen.h"
 #include "schema/runtime/rt_auto.h"
 
 #define ID_MAX_BYTES 1024

@@ -684,8 +684,8 @@ int pando_multi_amend(struct pando_multi *m, const char *path, int version, int 
 enum pando_set_guard {
 	/* The set fails with PANDO_IS_SECRET if the stored value is encrypted. */
 	PANDO_SPARE_SECRET = 1,
-	/* A container becomes persistent, so that it is not deleted with the new value. Without the admin permission the set
-	 * fails with PANDO_IS_CONTAINER. */
+	/* A container becomes persistent, so that it is not deleted with the new value. Without the admin permission
+	 * the set fails with PANDO_IS_CONTAINER. */
 	PANDO_PERSIST_CONTAINER = 2
 };
 /* Guards the set that was added last, of a node or a key. The server checks a guard as it writes, so no other write can
@@ -820,10 +820,10 @@ int pando_watch_add(struct pando_watch *watch, const char *path, bool recursive,
 int pando_watch_add_async(struct pando_watch *watch, const char *path, bool recursive,
 	int timeout_ms, pando_done_fn *done, void *arg);
 
-/* A watch is silent while the client may not read its node. Once it may again, a one-shot watch fires if it has missed a
- * change, and a persistent one is told as after a reconnect. To hear of the loss itself, call this before you set a
- * persistent watch. Then pandod has `fn` called, with the watch's `arg` and PANDO_EVENT_MISSED, whenever a change of the
- * roles or of the node's ACL leaves it unreadable. The watch stays set. */
+/* A watch is silent while the client may not read its node. Once it may again, a one-shot watch fires if it has missed
+ * a change, and a persistent one is told as after a reconnect. To hear of the loss itself, call this before you set a
+ * persistent watch. Then pandod has `fn` called, with the watch's `arg` and PANDO_EVENT_MISSED, whenever a change of
+ * the roles or of the node's ACL leaves it unreadable. The watch stays set. */
 void pando_watch_on_refusal(struct pando_watch *watch, pando_watch_fn *fn);
 
 /* Cancels and frees the watch; its callback is not called again. If the callback is running on another thread, the call

@@ -148,6 +148,21 @@ TEST(test_no_event_is_sent_after_the_contact_has_run_out)
 }
 
 /* R6 */
+TEST(test_a_drain_that_is_sent_in_one_flush_counts_too)
+{
+	static char path[EVENT_PATH_BYTES + 2];
+	struct zk_client *crowd[CROWD], *writer = gather_crowd(crowd, path, 40000);
+	for (size_t bytes = 0; bytes < LIMIT_TURN_EVENT_BYTES / 4;
+		bytes += CROWD * EVENT_PATH_BYTES)
+		zk_set(writer, path, "");
+	while (inproc_io(p, 1) || inproc_core(p) || inproc_sync(p))
+		continue;
+	inproc_settle(p);
+	ck_assert_uint_ne(p->replica.shards[0]->backlog_max, 0);
+	dismiss(crowd, writer);
+}
+
+/* R6 */
 TEST(test_a_slow_drain_holds_the_writers_back_until_it_is_quick_again)
 {
 	static char path[EVENT_PATH_BYTES + 2];

@@ -60,6 +60,7 @@ enum {
 	OPT_PLAINTEXT,
 	OPT_FORCE_SET,
 	OPT_PLAIN_SOURCE,
+	OPT_CONFIG_ROOT,
 	OPT_SOURCE, /* plus the row of a global option: the same for the source of an import */
 	OPT_OWN = OPT_SOURCE + OPTS_MAX
 };

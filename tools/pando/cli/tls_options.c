@@ -79,7 +79,8 @@ int tls_options_rejected(struct app *a, struct pando *client)
 
 const char *tls_options_advice(struct pando *client)
 {
-	enum pando_reason reason = client != NULL ? pando_trouble_reason(client) : PANDO_REASON_NONE;
+	enum pando_reason reason = client != NULL ? pando_trouble_reason(client)
+						  : PANDO_REASON_NONE;
 	if (reason == PANDO_REASON_SESSIONS)
 		return "a role of this client may be at its limit of sessions; see `pando top`";
 	/* A server that is not serving hangs up, as after a restore. So does a secure port on plain text, or it answers

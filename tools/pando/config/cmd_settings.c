@@ -26,8 +26,7 @@
 #include "tools/pando/lib/secrets/secrets.h"
 
 enum {
-	OPT_ROOT = OPT_OWN,
-	OPT_WHO,
+	OPT_WHO = OPT_OWN,
 	OPT_LAYER,
 	OPT_REPLACE,
 	OPT_KEEP,
@@ -45,7 +44,7 @@ enum { EDITS_MAX = 1000 };
 
 static const char *root_of(const struct call *c)
 {
-	const char *root = call_value(c, OPT_ROOT);
+	const char *root = call_value(c, OPT_CONFIG_ROOT);
 	return root == NULL ? "/config" : root;
 }
 
@@ -70,7 +69,7 @@ static int reader_open(struct app *a, const struct call *c, bool optional, struc
 	snprintf(layers, size, "%s/layers", root_of(c));
 	bool missing = pando_exists(*ret, layers, NULL, (int)a->timeout_ms, &reply) ==
 		       PANDO_NO_NODE;
-	if (missing && call_has(c, OPT_ROOT) && !optional) {
+	if (missing && call_has(c, OPT_CONFIG_ROOT) && !optional) {
 		r = app_fail(a, NO_NODE,
 			"%s holds no configuration: %s does not exist; check --root", root_of(c),
 			layers);
@@ -837,7 +836,7 @@ static int config_protect(struct app *a, const struct call *c)
 
 #define ROOT_OPT                                                                                   \
 	{                                                                                          \
-		OPT_ROOT, "root", "PATH", "configuration root (/config)"                           \
+		OPT_CONFIG_ROOT, "root", "PATH", "configuration root (/config)"                           \
 	}
 #define SCOPE_OPTS                                                                                 \
 	{ 'a', "application", "NAME", "application (none: shared layers only)" },                  \

@@ -26,8 +26,7 @@ static int64_t connect_limit(const struct call *c)
 static void explain_denial(struct app *a, const struct call *c)
 {
 	for (const struct opt *o = c->cmd->opts; o != NULL && o->name != NULL; o++)
-		if (strcmp(o->name, "root") == 0 && strstr(o->help, "(/config)") != NULL &&
-			!call_has(c, o->id))
+		if (o->id == OPT_CONFIG_ROOT && !call_has(c, o->id))
 			subtrees_suggest_instead(a, "/config", "--root ");
 	if (c->n > 0 && strcmp(c->args[0], "/services") == 0)
 		subtrees_suggest_instead(a, "/services", "");

@@ -17,8 +17,9 @@ static enum word_code code_of_sentence(const char *answer)
 {
 	const char *after_word = answer + strnlen(answer, WORD_BYTES);
 	if (begins(after_word, " is not executed because no role"))
-		return begins(strchrnul(answer, '\n'), "\nIts own sessions:\n") ? WORD_CODE_OWN_SESSIONS
-										: WORD_CODE_NO_RIGHT;
+		return begins(strchrnul(answer, '\n'), "\nIts own sessions:\n")
+			       ? WORD_CODE_OWN_SESSIONS
+			       : WORD_CODE_NO_RIGHT;
 	if (begins(after_word, " is not executed because it needs a "))
 		return WORD_CODE_NO_LOGIN;
 	if (begins(after_word, " is not executed because"))

@@ -4,7 +4,7 @@
 
 #include "common/text/word_code.h"
 
-/* From pandod's line `Code:`, or else from the sentences of ZooKeeper and of pando 0.13.0. No other file reads those. */
+/* From pandod's line `Code:`, or else from the sentences of ZooKeeper and of pando 0.13.0. Only this reads those. */
 enum word_code four_code_of(const char *answer);
 
 #endif

@@ -11,8 +11,8 @@ struct bystanders {
 	struct app *app; /* NULL unless the import is of the real root */
 	bool deletes_all;
 	struct path_set seen, reported;
-	bool is_following,
-		has_recorded; /* the caller sets the first, to have what it sees recorded */
+	bool is_following; /* the caller sets it, to have what it sees recorded */
+	bool has_recorded;
 };
 
 /* There are none unless the import's path is the destination's real root, and the user has not asked to delete what

@@ -56,8 +56,8 @@ struct keyspaces {
 	struct rt_buf key;    /* decoded from a path */
 	struct rt_buf path;   /* of the key that is being written */
 	struct rt_buf answer; /* what follows the header */
-	struct rt_buf
-		emptied; /* a lease_ref for each lease that has lost its last key in this entry */
+	/* A lease_ref for each lease that has lost its last key in this entry. */
+	struct rt_buf emptied;
 
 	/* See keyspace_deadline.c. */
 	struct rt_heap deadlines;

@@ -495,8 +495,9 @@ int history_point(struct app *a, const struct history_clock *clock, const char *
 	if (point.kind != PAST_NOW && point.kind != PAST_ZXID)
 		return resolve_time(a, option, text, point, clock, ret);
 	if (point.value > clock->zxid)
-		return app_error(a, USAGE, "%s %s: that is in the future; the newest zxid is 0x%llx",
-			option, text, (unsigned long long)clock->zxid);
+		return app_error(a, USAGE,
+			"%s %s: that is in the future; the newest zxid is 0x%llx", option, text,
+			(unsigned long long)clock->zxid);
 	*ret = point.kind == PAST_NOW ? clock->zxid : point.value;
 	return OK;
 }
