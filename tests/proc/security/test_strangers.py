@@ -35,12 +35,6 @@ def test_dump_follows_acls(t):
                  shown, "the page's sessions")
 
 
-def test_a_path_with_the_words_of_a_refusal(t):
-    with t.server({"4lw.commands.whitelist": "*"}) as server, server.client() as c:
-        c.call("exists", "/it is not executed because it is not in the whitelist", True)
-        expect(t, pando(server, "server", "wchp"), 0, "/it is not executed")
-
-
 def test_clients_of_an_open_server(t):
     """Clients are listed for whoever could open a session."""
     with t.server() as server, server.client() as client:

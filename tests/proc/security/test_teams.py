@@ -136,6 +136,14 @@ def test_monitoring_without_a_login(t):
         s.run("ls /", status=7, who=None)
 
 
+def test_a_refusal_has_a_code(t):
+    s = TeamServer(t)
+    with s.server:
+        s.run("access close")
+        for word, code in ("dump", "no-right"), ("cons", "own-sessions"), ("oldp", "no-right"):
+            t.eq(s.server.word(word).splitlines()[1], "Code: " + code, word)
+
+
 def test_words_in_a_session(t):
     s = TeamServer(t, {"4lw.commands.whitelist": "cons,conf,mntr,srvr,ruok"})
     with s.server:
