@@ -11,6 +11,9 @@ plan_dep = declare_dependency(link_with: plan_lib, dependencies: rt_dep)
 job_core_lib = static_library('pando_job_core', 'pando/lib/job/core/job_holder.c', 'pando/lib/job/core/job_keeper.c',
   'pando/lib/job/core/job_members.c', include_directories: root_inc, dependencies: rt_dep)
 job_core_dep = declare_dependency(link_with: job_core_lib, dependencies: rt_dep)
+copy_plan_lib = static_library('pando_copy_plan', 'pando/lib/copy/copy_plan.c', include_directories: root_inc,
+  dependencies: rt_dep)
+copy_plan_dep = declare_dependency(link_with: copy_plan_lib, dependencies: rt_dep)
 pando_sources = files(
   'pando/access/cert_check.c',
   'pando/access/cmd_access.c',
@@ -246,7 +249,7 @@ pando_exe = executable('pando', pando_sources,
   link_with: setup_scripts_lib,
   include_directories: root_inc,
   dependencies: [config_file_dep, static_dep,
-    audit_verify_dep, plan_dep, job_core_dep,
+    audit_verify_dep, plan_dep, job_core_dep, copy_plan_dep,
     client_core_dep.partial_dependency(includes: true, sources: true), client_system_deps,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, libraries_dep, client_tls_dep,
     secret_dep, policy_dep, credentials_dep, write_guard_dep, keys_dep, services_dep],

@@ -52,7 +52,7 @@ SUBJECTS = {
                "daemon/core/state/state_acl.c", "daemon/core/server/srv_auth.c"],
     "locks": ["common/locks/*.c", "recipes/grant*.c", "recipes/mutex.c", "recipes/rc_claim.c"],
     "command": [f"tools/pando/{part}/*.c"
-                for part in ("tree", "lib/tree", "history", "config", "lib/job", "lib/job/core")],
+                for part in ("tree", "lib/tree", "history", "config", "lib/copy", "lib/job", "lib/job/core")],
 }
 SIMULATOR = "tests/sim/sim"
 SERVER = "daemon/pandod"

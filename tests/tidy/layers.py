@@ -25,9 +25,8 @@ FRAME = FLOOR + ["tools/pando/cli/", "tools/config_file/config_file.h", "pando/"
 LIB = "tools/pando/lib/"
 LIBRARY = FRAME + [LIB]
 # The library's directories and loose files, lowest first. None may include a later one.
-LIB_ORDER = ["plan/", "wire/", "four_code.", "four.", "cons.", "config_author.", "setup/", "job/", "secrets/",
-             "tree/", "history/",
-             "keyspace/", "access/", "dispatch."]
+LIB_ORDER = ["plan/", "copy/", "wire/", "four_code.", "four.", "cons.", "config_author.", "setup/", "job/", "secrets/",
+             "tree/", "history/", "keyspace/", "access/", "dispatch."]
 
 # Folder: what it may include of the project (a folder ends in /) beside itself, and of the system. The most
 # special folder counts. A name in QUOTES without a folder is looked for beside the file.
@@ -137,6 +136,7 @@ LAYERS = {
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),
     "tools/pando/cli/": (FRAME, ANY_SYSTEM),
     "tools/pando/lib/plan/": (RUNTIME, PURE_HEADERS),
+    "tools/pando/lib/copy/": (RUNTIME, PURE_HEADERS),
     # The system's headers give only pid_t and the signals' numbers.
     "tools/pando/lib/job/core/": (RUNTIME, PURE_HEADERS | {"signal.h", "stdatomic.h", "sys/types.h"}),
     "tools/pando/lib/wire/": (FRAME + [WIRE, "libclient/loop/lp_sasl.h"], ANY_SYSTEM),
@@ -197,6 +197,7 @@ PURE_ARCHIVES = {
     "text": ["rt"],
     "plan": ["rt"],
     "job_core": ["rt"],
+    "copy_plan": ["rt"],
     "policy": ["rt", "text", "disk"],
     "past_decode": ["rt", "text", "wire"],
     "base": ["rt", "text"],

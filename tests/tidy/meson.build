@@ -6,6 +6,7 @@ tidy_args = [
 tidy_libs = [
   rt_lib, errors_lib, base_lib, raft_lib, state_lib, recent_lib, server_lib, node_lib, client_core_lib,
   etcd_core_lib, consul_core_lib, replica_lib, text_lib, policy_lib, past_decode_lib, plan_lib, job_core_lib,
+  copy_plan_lib,
 ]
 foreach lib : tidy_libs
   tidy_args += ['--archive', lib.full_path()]

@@ -31,6 +31,7 @@ unit_tests = {
   'client/test_text': [[text_dep, values_dep, command_text]],
   'node/test_admit_meet': [[node_dep]],
   'node/test_admit_restart': [[node_dep]],
+  'copy/test_copy_plan': [[copy_plan_dep]],
   'job/test_job_model': [[job_world_dep]],
   'node/test_brake': [[rt_dep]],
   'node/test_budget': [[node_dep]],

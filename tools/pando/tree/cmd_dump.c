@@ -224,14 +224,7 @@ static const char *take_path(struct source *s)
 		return path;
 	if (s->top == NULL)
 		s->top = strdup(path);
-	size_t top = strcmp(s->top, "/") == 0 ? 0 : strlen(s->top);
-	if (strncmp(path, s->top, top) != 0 || (path[top] != 0 && path[top] != '/'))
-		return NULL;
-	const char *below = strcmp(path, "/") == 0 ? "" : path + top,
-		   *as = strcmp(s->as, "/") == 0 ? "" : s->as;
-	s->path = rt_alloc(strlen(as) + strlen(below) + 2);
-	strcpy(stpcpy(s->path, as), below);
-	return *s->path != 0 ? s->path : "/";
+	return s->path = copy_path(s->top, s->as, path);
 }
 
 static int64_t stat_field(const struct source *s, const char *key)

@@ -27,7 +27,7 @@ enum { OPT_RESCAN = OPT_OWN, OPT_FINAL };
 /* An import that does not follow. */
 struct import {
 	const char *path;
-	enum transfer_policy policy;
+	enum copy_policy policy;
 	bool deletes, is_plaintext;
 	struct bystanders bystanders;
 };

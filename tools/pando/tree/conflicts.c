@@ -3,13 +3,9 @@
 #include "common/secrets/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/record.h"
-#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
 
 enum { NAMED_MAX = 20 };
-
-/* A node is read in these steps, each with its own callback, until one of them decides. */
-static pando_done_fn on_stat, on_replaced, on_data, on_flags, on_acl;
 
 static void finish(struct put_one *o)
 {
@@ -25,11 +21,20 @@ static struct conflicts *goes_on(struct put_one *o, int result)
 	return NULL;
 }
 
-static void found(struct conflicts *c, struct put_one *o, const char *difference)
+static pando_done_fn on_read;
+
+static void go_on(struct conflicts *c, struct put_one *o, const char *property)
 {
-	if (c->count++ < NAMED_MAX)
-		(void)transfer_fail_conflict(c->app, c->policy, o->path, difference);
-	if (c->policy == KEEP_NOTHING) /* or every descendant would be reported too */
+	struct place *p = o->own;
+	p->read = copy_next(c->policy, &p->target);
+	if (p->read <= COPY_READ_ACL && copy_may_conflict(c->policy, &p->target)) {
+		put_sent(o, transfer_read(o, p->read, on_read));
+		return;
+	}
+	c->exposed += p->read == COPY_EXPOSES;
+	if (copy_is_conflict(p->read) && c->count++ < NAMED_MAX)
+		(void)transfer_fail_conflict(c->app, p->read, o->path, property);
+	if (p->read == COPY_EXISTS) /* or every descendant would be reported too */
 		o->put->status = NODE_EXISTS;
 	finish(o);
 }
@@ -68,71 +73,27 @@ static void on_stat(struct pando *client, const struct pando_reply *reply, void 
 			c->absent = rt_strdup(o->path);
 		}
 		finish(o);
-	} else if (c->policy == KEEP_NOTHING) {
-		found(c, o, NULL);
-	} else if (tree_is_stats(o->path)) {
+	} else if (c->policy != KEEP_NOTHING && tree_is_stats(o->path)) {
 		finish(o);
-	} else if (c->policy != REPLACE ||
-		   node_is_held(tree_class(o->put->link, o->path, reply->stat))) {
-		put_sent(o, pando_get_async(client, o->path, NULL, 0, on_data, o));
-	} else if (may_expose(c, reply->stat)) {
-		put_sent(o, pando_get_async(client, o->path, NULL, 0, on_replaced, o));
 	} else {
-		finish(o);
+		struct place *p = o->own;
+		p->target.is_held = node_is_held(tree_class(o->put->link, o->path, reply->stat));
+		p->target.exposes_secret = may_expose(c, reply->stat);
+		go_on(c, o, "");
 	}
 }
 
-static void on_replaced(struct pando *client, const struct pando_reply *reply, void *arg)
+static void on_read(struct pando *client, const struct pando_reply *reply, void *arg)
 {
 	struct put_one *o = arg;
 	struct conflicts *c = goes_on(o, reply->result);
 	if (c == NULL)
 		return;
-	struct set_verdict verdict = item_verdict(c->app, o->own, false, reply);
-	c->exposed += verdict.exposes_secret;
-	if (verdict.exposes_secret && c->count++ < NAMED_MAX)
-		(void)exposure_fail(c->app, o->path, verdict.property);
-	finish(o);
+	struct set_verdict verdict = transfer_compare(o, c->is_plaintext, reply);
+	go_on(c, o, verdict.property);
 }
 
-static void on_data(struct pando *client, const struct pando_reply *reply, void *arg)
-{
-	struct put_one *o = arg;
-	const struct item *item = o->own;
-	struct conflicts *c = goes_on(o, reply->result);
-	if (c == NULL)
-		return;
-	if (!item_has_data(item, reply->data, reply->data_len))
-		found(c, o, OTHER_DATA);
-	else if (item->has_flags && keyspace_has_flags(o->put->link, o->path))
-		put_sent(o, keyspace_ask_flags(o->put->link, o->path, on_flags, o));
-	else
-		put_sent(o, pando_get_acl_async(client, o->path, 0, on_acl, o));
-}
-
-static void on_flags(struct pando *client, const struct pando_reply *reply, void *arg)
-{
-	struct put_one *o = arg;
-	const struct item *item = o->own;
-	struct conflicts *c = goes_on(o, reply->result);
-	if (c != NULL && (uint64_t)reply->number != item->flags)
-		found(c, o, OTHER_DATA);
-	else if (c != NULL)
-		put_sent(o, pando_get_acl_async(client, o->path, 0, on_acl, o));
-}
-
-static void on_acl(struct pando *client, const struct pando_reply *reply, void *arg)
-{
-	struct put_one *o = arg;
-	struct conflicts *c = goes_on(o, reply->result);
-	if (c != NULL && !item_has_acl(o->own, reply->acl))
-		found(c, o, OTHER_ACL);
-	else if (c != NULL)
-		finish(o);
-}
-
-void conflicts_begin(
-	struct conflicts *c, struct app *a, enum transfer_policy policy, bool is_plaintext)
+void conflicts_begin(struct conflicts *c, struct app *a, enum copy_policy policy, bool is_plaintext)
 {
 	*c = (struct conflicts){ .app = a,
 		.policy = policy,
@@ -148,8 +109,8 @@ int conflicts_see(struct conflicts *c, const struct item *item)
 		return OK;
 	struct put_one *o = put_begin(c->put, item->path, item->data_len);
 	if (o != NULL) {
-		struct item *copy = o->own = item_copy(item);
-		copy->path = o->path;
+		struct place *place = o->own = place_new(item);
+		place->item.path = o->path;
 		int accepted =
 			pando_exists_async(c->put->link->client, o->path, NULL, 0, on_stat, o);
 		if (accepted == PANDO_TOO_LARGE)

@@ -7,7 +7,7 @@
 
 struct conflicts {
 	struct app *app;
-	enum transfer_policy policy;
+	enum copy_policy policy;
 	struct put *put;         /* of reads */
 	char *absent;            /* the root of a subtree that the destination lacks, or NULL */
 	bool is_plaintext;       /* plain values may replace secrets */
@@ -20,7 +20,7 @@ struct conflicts {
 
 /* For the main link, whose keyspaces have been loaded. *c must stay where it is until conflicts_end. */
 void conflicts_begin(
-	struct conflicts *c, struct app *a, enum transfer_policy policy, bool is_plaintext);
+	struct conflicts *c, struct app *a, enum copy_policy policy, bool is_plaintext);
 /* Starts to compare an item. OK, or a status after a message. */
 [[nodiscard]] int conflicts_see(struct conflicts *c, const struct item *item);
 /* Waits for the answers if `status` is OK, and cleans up. OK if the copy may begin, or a status after a message. */

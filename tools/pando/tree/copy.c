@@ -54,40 +54,34 @@ struct copy {
 	struct losses losses;
 };
 
-static size_t step_count(const struct copy *x) { return x->moves ? 2 * x->count : x->count; }
-
-static const struct source_node *node_of(const struct copy *x, size_t step)
+static size_t write_bytes(const void *copy, size_t node, bool is_delete)
 {
-	return &x->nodes[step < x->count ? step : 2 * x->count - 1 - step];
-}
-
-static size_t step_bytes(const struct copy *x, size_t step)
-{
-	const struct source_node *n = node_of(x, step);
+	const struct copy *x = copy;
+	const struct source_node *n = &x->nodes[node];
 	size_t chroot = strlen(link_chroot(&x->app->main));
 	size_t bytes = STEP_BYTES + 3 * (chroot + strlen(n->from));
-	if (step >= x->count)
+	if (is_delete)
 		return bytes;
 	for (const struct pando_acl *e = n->item->acl; e->scheme != NULL; e++)
 		bytes += 12 + strlen(e->scheme) + strlen(e->id);
 	return bytes + 2 * (chroot + strlen(n->to)) + n->item->data_len;
 }
 
-/* Where the transaction ends that begins with this step. A single node is never split. */
-static size_t transaction_end(const struct copy *x, size_t first)
+#define WRITES(x) (&(struct copy_writes){ (x)->count, (x)->moves, (x)->budget, write_bytes, (x) })
+
+static size_t step_count(const struct copy *x) { return copy_write_count(WRITES(x)); }
+
+static const struct source_node *node_of(const struct copy *x, size_t step)
 {
-	size_t end = first + 1, bytes = step_bytes(x, first);
-	while (end < step_count(x) && ((bytes += step_bytes(x, end)) <= x->budget || x->count == 1))
-		end++;
-	/* A resumed move could not find the sequence counters of deleted nodes, so those are raised in between. */
-	return first < x->count && end > x->count && end < step_count(x) ? x->count : end;
+	return &x->nodes[copy_node_of(WRITES(x), step)];
 }
 
 /* Counts the transactions that are left, and fails if the user has not allowed so many. */
 static int check_split(const struct copy *x, size_t *ret_count)
 {
 	*ret_count = 0;
-	for (size_t step = x->done; step < step_count(x); step = transaction_end(x, step))
+	for (size_t step = x->done; step < step_count(x);
+		step = copy_transaction_end(WRITES(x), step))
 		++*ret_count;
 	if (*ret_count <= 1 || x->splits)
 		return OK;
@@ -115,19 +109,17 @@ static bool can_amend(const struct copy *x, const char *path)
 static int add_node(struct copy *x, const struct walk_node *n)
 {
 	struct item item = item_of_node(n);
-	struct rt_buf to;
-	rt_buf_init(&to, SIZE_MAX);
-	rt_buf_fmt(&to, "%s%s%c", x->to, n->path + strlen(x->from), 0);
+	char *to = copy_path(x->from, x->to, n->path);
 	x->nodes = rt_array_grow(x->nodes, x->count, sizeof *x->nodes);
-	item.path = (const char *)to.p;
+	item.path = to;
 	int r = write_cap_acl(x->app, &x->ceiling, &item);
 	if (item.inherits_acl)
 		losses_add(&x->losses, LOSS_OPEN_ACL, n->path);
-	item.has_flags &= keyspace_has_flags(&x->app->main, (const char *)to.p);
+	item.has_flags &= keyspace_has_flags(&x->app->main, to);
 	if (item.flags != 0 && !item.has_flags)
 		losses_add(&x->losses, LOSS_FLAGS, n->path);
-	x->nodes[x->count++] = (struct source_node){ rt_strdup(n->path), (char *)to.p,
-		item_copy(&item), .stat = *n->stat };
+	x->nodes[x->count++] =
+		(struct source_node){ rt_strdup(n->path), to, item_copy(&item), .stat = *n->stat };
 	return r;
 }
 
@@ -190,7 +182,7 @@ static int read_source(struct copy *x)
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
 		size_t count = x->count;
 		r = take_node(x, n);
-		bytes += x->count > count ? step_bytes(x, count) : 0;
+		bytes += x->count > count ? write_bytes(x, count, false) : 0;
 		if (bytes > HELD_BYTES_MAX)
 			r = app_fail(x->app, REFUSED,
 				"%s has more than 1 GiB; use `dump` and `load --as`", x->from);
@@ -243,8 +235,11 @@ static int match_copy(struct copy *x, const struct walk_node *copy)
 		r = find_earlier_value(x, n, copy, &is_outdated);
 	if (r != OK)
 		return r;
-	if (copy->class != NODE_DATA || !item_has_acl(n->item, copy->acl) ||
-		!(is_same || is_outdated))
+	struct copy_target target = { .data = copy_match_of(is_same),
+		.flags = MATCH_SAME,
+		.acl = copy_match_of(item_has_acl(n->item, copy->acl)),
+		.is_outdated = is_outdated };
+	if (copy->class != NODE_DATA || copy_is_conflict(copy_next(KEEP_SAME, &target)))
 		return app_fail(x->app, BAD_VERSION,
 			"%s differs from %s, and may be newer or from another source; "
 			"check the paths, or make their data and ACLs equal, then resume",
@@ -377,7 +372,7 @@ static int run_transaction(struct copy *x, uint8_t *parts)
 {
 	struct pando *client = x->app->main.client;
 	struct pando_multi *m = pando_multi_new(client);
-	size_t end = transaction_end(x, x->done);
+	size_t end = copy_transaction_end(WRITES(x), x->done);
 	for (size_t step = x->done; step < end; step++)
 		parts[step] = (uint8_t)add_step(x, step, m);
 	struct bulk_outcome outcome;

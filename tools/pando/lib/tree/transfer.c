@@ -13,19 +13,17 @@
 
 /* ---- One node ---- */
 
-enum stage { CREATE, COMPARE_DATA, COMPARE_FLAGS, COMPARE_ACL, SET_DATA, SET_ACL, RAISE };
+enum stage { CREATE, COMPARE, SET_DATA, SET_ACL, RAISE };
 
 /* What must outlive the call: an item, and where its requests are. In one block. */
 struct sent {
-	struct item item;
+	struct place place; /* its `read` is that of the stage COMPARE */
 	enum stage stage;
 	bool maybe;   /* a create whose outcome is unknown: what is found may be ours */
 	bool changed; /* a request that replaces something was needed */
-	bool other_data, other_acl;
 	bool are_both_empty; /* their data differ at most as null does from no bytes */
 	struct set_verdict verdict; /* if the data differ */
 	int64_t deadline_ms;        /* of guard_may_retry, once a set of them has lost a race */
-	bool is_held; /* in the destination, by a lock or a lease */
 	bool is_key; /* in the destination; it then has no counters to raise */
 	bool is_directory; /* of a keyspace, where a plain create cannot give it the open ACL */
 	bool forbidden; /* the parent refused the create, which says nothing about whether the node exists */
@@ -45,7 +43,7 @@ static struct sent *keep(const struct item *i)
 {
 	size_t count, room = acl_bytes(i->acl, &count);
 	struct sent *s = rt_alloc(sizeof *s + room + i->data_len + 1);
-	*s = (struct sent){ .item = *i };
+	*s = (struct sent){ .place = { .item = *i, .read = COPY_READ_DATA } };
 	if (i->acl != NULL) {
 		struct pando_acl *acl = (struct pando_acl *)(void *)s->bytes;
 		char *to = (char *)(acl + count + 1);
@@ -57,16 +55,17 @@ static struct sent *keep(const struct item *i)
 			to = stpcpy(to, i->acl[k].id) + 1;
 		}
 		acl[count] = (struct pando_acl){ 0 };
-		s->item.acl = acl;
+		s->place.item.acl = acl;
 	}
 	if (i->data != NULL) {
 		memcpy(s->bytes + room, i->data, i->data_len);
-		s->item.data = s->bytes + room;
+		s->place.item.data = s->bytes + room;
 	}
 	return s;
 }
 
-struct item *item_copy(const struct item *item) { return &keep(item)->item; }
+struct item *item_copy(const struct item *item) { return &keep(item)->place.item; }
+struct place *place_new(const struct item *item) { return &keep(item)->place; }
 
 void item_set_stat(struct item *item, const struct pando_stat *stat)
 {
@@ -92,7 +91,7 @@ struct item item_of_node(const struct walk_node *n)
 	return item;
 }
 
-struct set_verdict item_verdict(const struct app *a, const struct item *item, bool is_plaintext,
+static struct set_verdict item_verdict(const struct app *a, const struct item *item, bool is_plaintext,
 	const struct pando_reply *node)
 {
 	const struct guarded_set set = { item->path, rt_slice_of(item->data, item->data_len),
@@ -112,7 +111,7 @@ bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool 
 /* Unlike an ordinary write, this takes a value of any size that a key can have. */
 static int send_key(struct put_one *o, const struct sent *s, enum stage stage)
 {
-	const struct item *i = &s->item;
+	const struct item *i = &s->place.item;
 	struct pando *c = o->put->link->client;
 	struct pando_multi *m = pando_multi_new(c);
 	const struct pando_key_attributes flags = { .flags = i->flags };
@@ -134,7 +133,7 @@ static int send_key(struct put_one *o, const struct sent *s, enum stage stage)
 static int send_data(struct put_one *o, const struct sent *s)
 {
 	struct pando *c = o->put->link->client;
-	const struct item *i = &s->item;
+	const struct item *i = &s->place.item;
 	if (!s->verdict.persists && !s->verdict.is_in_server)
 		return pando_set_async(
 			c, o->path, i->data, i->data_len, s->verdict.version, 0, put_done, o);
@@ -146,10 +145,42 @@ static int send_data(struct put_one *o, const struct sent *s)
 	return accepted;
 }
 
+int transfer_read(struct put_one *o, enum copy_step step, pando_done_fn *done)
+{
+	struct link *l = o->put->link;
+	return step == COPY_READ_DATA    ? pando_get_async(l->client, o->path, NULL, 0, done, o)
+	       : step == COPY_READ_FLAGS ? keyspace_ask_flags(l, o->path, done, o)
+					 : pando_get_acl_async(l->client, o->path, 0, done, o);
+}
+
+struct set_verdict transfer_compare(
+	const struct put_one *o, bool is_plaintext, const struct pando_reply *reply)
+{
+	struct place *place = o->own;
+	const struct item *item = &place->item;
+	struct copy_target *target = &place->target;
+	struct link *l = o->put->link;
+	struct set_verdict verdict = { 0 };
+	if (place->read == COPY_READ_FLAGS) {
+		target->flags = copy_match_of((uint64_t)reply->number == item->flags);
+	} else if (place->read == COPY_READ_ACL) {
+		target->acl = copy_match_of(item_has_acl(item, reply->acl));
+	} else {
+		verdict = item_verdict(l->app, item, is_plaintext, reply);
+		*target = (struct copy_target){
+			.data = copy_match_of(item_has_data(item, reply->data, reply->data_len)),
+			.flags = item->has_flags && keyspace_has_flags(l, o->path) ? MATCH_UNREAD : MATCH_SAME,
+			.is_held = node_is_held(tree_class(l, o->path, reply->stat)),
+			.exposes_secret = verdict.exposes_secret,
+		};
+	}
+	return verdict;
+}
+
 static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 {
 	struct pando *c = o->put->link->client;
-	const struct item *i = &s->item;
+	const struct item *i = &s->place.item;
 	s->stage = stage;
 	if (stage == CREATE ? s->is_key || s->is_directory : stage == SET_DATA && s->is_key)
 		return send_key(o, s, stage);
@@ -162,12 +193,8 @@ static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 			.ttl_ms = i->ttl_ms };
 		return pando_create_async(c, o->path, &node, 0, put_done, o);
 	}
-	case COMPARE_DATA:
-		return pando_get_async(c, o->path, NULL, 0, put_done, o);
-	case COMPARE_FLAGS:
-		return keyspace_ask_flags(o->put->link, o->path, put_done, o);
-	case COMPARE_ACL:
-		return pando_get_acl_async(c, o->path, 0, put_done, o);
+	case COMPARE:
+		return transfer_read(o, s->place.read, put_done);
 	case SET_DATA:
 		return send_data(o, s);
 	case SET_ACL:
@@ -183,6 +210,12 @@ static int next(struct put_one *o, struct sent *s, enum stage stage)
 {
 	int accepted = send_stage(o, s, stage);
 	return accepted == PANDO_OK ? PUT_AGAIN : accepted;
+}
+
+static int read_next(struct put_one *o, struct sent *s, enum copy_step read)
+{
+	s->place.read = read;
+	return next(o, s, COMPARE);
 }
 
 bool item_has_data(const struct item *item, const void *data, size_t len)
@@ -207,7 +240,7 @@ bool item_has_acl(const struct item *item, const struct pando_acl *acl)
 static int keep_versions(
 	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_stat *stat)
 {
-	const struct item *i = &s->item;
+	const struct item *i = &s->place.item;
 	if (i->children_created < 0 || tree_is_stats(o->path) ||
 		(stat->version == i->version && stat->aversion == i->aversion))
 		return PANDO_OK;
@@ -232,82 +265,67 @@ static int raised(
 	return PANDO_OK;
 }
 
-int transfer_fail_conflict(struct app *a, enum transfer_policy policy, const char *path, const char *difference)
+int transfer_fail_conflict(struct app *a, enum copy_step conflict, const char *path, const char *property)
 {
-	if (policy == KEEP_NOTHING)
+	if (conflict == COPY_EXPOSES)
+		return exposure_fail(a, path, property);
+	if (conflict == COPY_EXISTS)
 		return app_fail(a, NODE_EXISTS,
 			"%s: already exists; use --resume to accept matching nodes, or --replace to overwrite",
 			path);
-	if (policy == KEEP_SAME)
+	if (conflict != COPY_HELD)
 		return app_fail(a, NODE_EXISTS, "%s: already exists with %s; use --replace to overwrite it",
-			path, difference);
+			path, conflict == COPY_OTHER_DATA ? "different data" : "a different ACL");
 	return app_fail(a, BAD_VERSION,
 		"%s: conflict: it is locked or leased here, so it was not replaced; "
 		"see `locks`, and repeat the command when it is free",
 		path);
 }
 
-/* Both were looked at: is there anything to do about it? */
-static int compared(
-	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_stat *stat)
+static void take_data(struct put_one *o, struct sent *s, struct transfer *t, const struct pando_reply *r)
 {
-	if (!s->other_data && !s->other_acl) {
-		if (s->maybe)
-			t->created++;
-		else if (s->changed)
-			t->replaced++;
-		else
-			t->same++;
-		return keep_versions(o, s, t, stat);
-	}
-	if (t->policy != REPLACE) {
-		o->put->status = transfer_fail_conflict(
-			t->app, KEEP_SAME, o->path, s->other_data ? OTHER_DATA : OTHER_ACL);
-		return PANDO_NODE_EXISTS;
-	}
-	if (s->is_held) {
-		losses_add(t->losses, LOSS_HELD, o->path);
-		return PANDO_OK;
-	}
-	if (s->other_data && s->verdict.exposes_secret) {
-		o->put->status = exposure_fail(t->app, o->path, s->verdict.property);
-		return PANDO_BAD_VERSION;
-	}
-	s->changed = true;
-	enum stage stage = s->other_data ? SET_DATA : SET_ACL;
-	if (s->other_data)
-		s->other_data = false;
-	else
-		s->other_acl = false;
-	return next(o, s, stage);
+	bool both_reveal = link_is_pandod(o->put->link) && !t->losses->modes_hidden;
+	bool persists = s->place.target.data == MATCH_OTHER && s->verdict.persists && r->stat->container;
+	s->are_both_empty = s->place.item.data_len == 0 && r->data_len == 0;
+	if (tree_class(o->put->link, o->path, r->stat) != NODE_LOCKED &&
+		!item_has_mode(&s->place.item, r->stat, both_reveal) && !persists && s->deadline_ms == 0)
+		losses_add(t->losses, LOSS_MODE, o->path);
 }
 
 /* A reply to one of the requests for a node that exists. */
 static int examined(
 	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_reply *r)
 {
-	if (s->stage == COMPARE_DATA) {
-		bool both_reveal = link_is_pandod(o->put->link) && !t->losses->modes_hidden;
-		enum node_class class = tree_class(o->put->link, o->path, r->stat);
-		s->is_held = node_is_held(class);
-		s->other_data = !item_has_data(&s->item, r->data, r->data_len);
-		s->are_both_empty = s->item.data_len == 0 && r->data_len == 0;
-		s->verdict = item_verdict(t->app, &s->item, t->is_plaintext, r);
-		if (class != NODE_LOCKED && !item_has_mode(&s->item, r->stat, both_reveal) &&
-			!(s->other_data && s->verdict.persists && r->stat->container) &&
-			s->deadline_ms == 0)
-			losses_add(t->losses, LOSS_MODE, o->path);
-		return next(o, s, s->item.has_flags ? COMPARE_FLAGS : COMPARE_ACL);
-	}
-	if (s->stage == COMPARE_FLAGS) {
-		s->other_data |= (uint64_t)r->number != s->item.flags;
-		return next(o, s, COMPARE_ACL);
-	}
 	if (s->stage == SET_DATA && s->is_key && r->number != 0) /* it has just been locked, or deleted */
-		return next(o, s, COMPARE_DATA);
-	if (s->stage == COMPARE_ACL)
-		s->other_acl = !item_has_acl(&s->item, r->acl);
-	return compared(o, s, t, (r->parts_count > 0 ? r->parts : r)->stat);
+		return read_next(o, s, COPY_READ_DATA);
+	if (s->stage == SET_DATA) {
+		s->place.target.data = s->place.target.flags = MATCH_SAME;
+	} else if (s->stage == SET_ACL) {
+		s->place.target.acl = MATCH_SAME;
+	} else if (s->place.read == COPY_READ_DATA) {
+		s->verdict = transfer_compare(o, t->is_plaintext, r);
+		take_data(o, s, t, r);
+	} else {
+		(void)transfer_compare(o, t->is_plaintext, r);
+	}
+	/* Under KEEP_NOTHING, only a node that may be this command's own is compared. */
+	enum copy_step step = copy_next(t->policy == REPLACE ? REPLACE : KEEP_SAME, &s->place.target);
+	if (step == COPY_HELD) {
+		losses_add(t->losses, LOSS_HELD, o->path);
+		return PANDO_OK;
+	}
+	if (copy_is_conflict(step)) {
+		o->put->status = transfer_fail_conflict(t->app, step, o->path, s->verdict.property);
+		return PANDO_NODE_EXISTS;
+	}
+	if (step == COPY_DONE) {
+		++*(s->maybe ? &t->created : s->changed ? &t->replaced : &t->same);
+		return keep_versions(o, s, t, (r->parts_count > 0 ? r->parts : r)->stat);
+	}
+	if (step != COPY_SET_DATA && step != COPY_SET_ACL)
+		return read_next(o, s, step);
+	s->changed = true;
+	return next(o, s, step == COPY_SET_DATA ? SET_DATA : SET_ACL);
 }
 
 static int advance(struct put_one *o, const struct pando_reply *r)
@@ -326,14 +344,15 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 	}
 	if (s->stage == SET_DATA && r->result == PANDO_BAD_VERSION) {
 		if (guard_may_retry(t->app, &s->deadline_ms))
-			return next(o, s, COMPARE_DATA);
+			return read_next(o, s, COPY_READ_DATA);
 		o->put->status = guard_fail_contended(t->app, o->path, "--plaintext");
 	}
 	if (s->stage == SET_DATA && s->are_both_empty &&
 		set_is_refused_container(r->result, &s->verdict)) {
 		losses_add(t->losses, LOSS_MODE, o->path); /* no value would vanish with it */
 		s->changed = false;
-		return next(o, s, COMPARE_ACL);
+		s->place.target.data = MATCH_SAME;
+		return read_next(o, s, COPY_READ_ACL);
 	}
 	if (s->stage == SET_DATA &&
 		(r->result == PANDO_IS_SECRET || set_is_refused_container(r->result, &s->verdict)))
@@ -355,14 +374,14 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 	}
 	if (s->stage == CREATE && r->result == PANDO_NODE_EXISTS &&
 		(t->policy != KEEP_NOTHING || s->maybe))
-		return next(o, s, COMPARE_DATA);
+		return read_next(o, s, COPY_READ_DATA);
 	if (s->stage == CREATE && r->result == PANDO_NODE_EXISTS) {
-		o->put->status = transfer_fail_conflict(t->app, KEEP_NOTHING, o->path, NULL);
+		o->put->status = transfer_fail_conflict(t->app, COPY_EXISTS, o->path, "");
 		return r->result;
 	}
 	if (s->stage == CREATE && r->result == PANDO_NO_AUTH && t->policy != KEEP_NOTHING) {
 		s->forbidden = true;
-		return next(o, s, COMPARE_DATA);
+		return read_next(o, s, COPY_READ_DATA);
 	}
 	if ((s->stage == CREATE && r->result == PANDO_NO_AUTH) ||
 		(s->forbidden && r->result == PANDO_NO_NODE))
@@ -408,12 +427,12 @@ static int judge(struct put_one *o, const struct pando_reply *r)
 
 /* ---- All of them ---- */
 
-enum transfer_policy policy_of(const struct call *c)
+enum copy_policy policy_of(const struct call *c)
 {
 	return call_has(c, 'R') ? REPLACE : call_has(c, 'r') ? KEEP_SAME : KEEP_NOTHING;
 }
 
-void transfer_init(struct transfer *t, struct app *a, struct link *to, enum transfer_policy policy,
+void transfer_init(struct transfer *t, struct app *a, struct link *to, enum copy_policy policy,
 	uint64_t total, struct losses *losses)
 {
 	*t = (struct transfer){ .app = a,
@@ -519,17 +538,17 @@ static int put_item(struct transfer *t, const struct item *one)
 			one->path);
 	}
 	struct sent *s = o->own = keep(one);
-	s->item.path = o->path;
+	s->place.item.path = o->path;
 	s->is_key = is_in_keyspace && names_a_key(one->path);
-	s->item.has_flags = one->has_flags && keyspace_has_flags(t->put->link, one->path);
-	if (one->flags != 0 && !s->item.has_flags)
+	s->place.item.has_flags = one->has_flags && keyspace_has_flags(t->put->link, one->path);
+	if (one->flags != 0 && !s->place.item.has_flags)
 		losses_add(t->losses, LOSS_FLAGS, one->path);
 	if (one->inherits_acl)
 		losses_add(t->losses, LOSS_OPEN_ACL, one->path);
 	s->is_directory = is_in_keyspace && !s->is_key;
 	if (is_in_keyspace)
-		s->item.children_created = -1;
-	int accepted = send_stage(o, s, one->exists ? COMPARE_DATA : CREATE);
+		s->place.item.children_created = -1;
+	int accepted = send_stage(o, s, one->exists ? COMPARE : CREATE);
 	if (accepted == PANDO_TOO_LARGE)
 		put_done(t->put->link->client, &(struct pando_reply){ .result = accepted }, o);
 	else
@@ -611,7 +630,7 @@ int transfer_end(struct transfer *t, int status)
 			"pando backup, which keep nodes that are over a limit",
 			t->refused.set.count, (unsigned long long)t->below_refused);
 	if (r == OK && t->conflict == NULL && t->losses->count[LOSS_HELD] > 0)
-		r = transfer_fail_conflict(t->app, REPLACE, t->losses->example[LOSS_HELD], NULL);
+		r = transfer_fail_conflict(t->app, COPY_HELD, t->losses->example[LOSS_HELD], "");
 	path_set_clear(&t->refused);
 	numbers_free(t->numbers);
 	put_free(t->put);

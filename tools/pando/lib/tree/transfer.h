@@ -3,6 +3,7 @@
 #ifndef PANDO_TRANSFER_H
 #define PANDO_TRANSFER_H
 
+#include "tools/pando/lib/copy/copy_plan.h"
 #include "tools/pando/lib/tree/bulk.h"
 #include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/numbers.h"
@@ -36,9 +37,6 @@ struct item item_of_node(const struct walk_node *n);
 bool item_has_data(const struct item *item, const void *data, size_t len);
 /* Whether they hold an encrypted value, which is bound to its path. */
 bool item_has_secret(const struct item *item);
-/* The guard's verdict on giving its data to this node. */
-struct set_verdict item_verdict(const struct app *a, const struct item *item, bool is_plaintext,
-	const struct pando_reply *node);
 /* Whether a node with this Stat is of the item's kind. both_reveal: both sides show containers and TTLs. */
 bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool both_reveal);
 
@@ -47,17 +45,11 @@ struct item *item_copy(const struct item *item);
 /* Whether its ACL is this one of the destination's, where a deleted account shows no rights whatever was set. */
 bool item_has_acl(const struct item *item, const struct pando_acl *acl);
 
-enum transfer_policy {
-	KEEP_NOTHING, /* a node that exists is an error */
-	KEEP_SAME,    /* unless it is the same */
-	REPLACE       /* or is made the same */
-};
-
 struct transfer {
 	struct app *app;
 	struct put *put;
 	struct numbers *numbers;
-	enum transfer_policy policy;
+	enum copy_policy policy;
 	uint64_t created, same, replaced;
 	uint64_t hard_quotas; /* among the nodes that were put */
 	struct path_set refused; /* for what they are, such as over a limit */
@@ -82,17 +74,28 @@ struct transfer {
 		{ 'R', "replace", NULL, "overwrite the data and ACL of existing nodes" },          \
 		PLAINTEXT_OPTION
 
-enum transfer_policy policy_of(const struct call *c);
+enum copy_policy policy_of(const struct call *c);
 
-#define OTHER_DATA "different data"
-#define OTHER_ACL "a different ACL"
-/* Says why the policy refuses an existing node, and returns the status. KEEP_SAME needs one of those differences. */
-int transfer_fail_conflict(struct app *a, enum transfer_policy policy, const char *path, const char *difference);
+/* An item, and what is known of the node in its place. */
+struct place {
+	struct item item;
+	struct copy_target target;
+	enum copy_step read; /* the last that was sent */
+};
+/* As item_copy. */
+struct place *place_new(const struct item *item);
+/* Sends the read of that step. Returns whether it was accepted. */
+int transfer_read(struct put_one *o, enum copy_step step, pando_done_fn *done);
+/* Notes its answer in the place that is o->own. After a read of the data, returns the verdict on setting them. */
+struct set_verdict transfer_compare(
+	const struct put_one *o, bool is_plaintext, const struct pando_reply *reply);
+/* Says why an existing node is refused, and returns the status. `property` is that of a secret, or "". */
+int transfer_fail_conflict(struct app *a, enum copy_step conflict, const char *path, const char *property);
 /* Before an import with replaces_source: fails if a keyspace in the subtree would stay below its source's revision. */
 int transfer_check_revisions(struct app *a, const char *path);
 
 /* `total` is the number of nodes to come, or 0 if that is unknown. */
-void transfer_init(struct transfer *t, struct app *a, struct link *to, enum transfer_policy policy,
+void transfer_init(struct transfer *t, struct app *a, struct link *to, enum copy_policy policy,
 	uint64_t total, struct losses *losses);
 /* Waits for room, then sends; of a built-in node (builtin.h) only the sequence counter is carried over. OK,
  * or a status after a message. */
