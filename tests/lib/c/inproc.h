@@ -139,7 +139,7 @@ struct inproc {
 	struct key_history *key_history;
 	struct tenants *tenants;
 	uint64_t client_bytes_peak; /* the most that a shard's clients held while it was fed */
-	uint64_t feed_parts; /* how often they had to be written to in the middle of a batch */
+	uint64_t feed_parts; /* how often they had to be written to before a batch was done with */
 	struct inproc_client *clients;
 	struct inproc_entry *log; /* synced: from the first entry on */
 	size_t log_count;

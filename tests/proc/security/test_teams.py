@@ -140,8 +140,8 @@ def test_a_refusal_has_a_code(t):
     s = TeamServer(t)
     with s.server:
         s.run("access close")
-        for word, code in ("dump", "no-right"), ("cons", "own-sessions"), ("oldp", "no-right"):
-            t.eq(s.server.word(word).splitlines()[1], "Code: " + code, word)
+        for word in "dump", "cons", "oldp":
+            t.eq(s.server.word(word).splitlines()[1], "Code: no-right", word)
 
 
 def test_words_in_a_session(t):

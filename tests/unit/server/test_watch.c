@@ -701,10 +701,10 @@ TEST_CASE("memory");
 TEST(test_what_many_are_told_at_once_is_sent_in_parts)
 {
 	char *six = end_of_a_session(6, 0, true);
-	ck_assert_uint_eq(p->feed_parts, 0);
+	ck_assert_uint_eq(p->feed_parts, 1); /* all of it, at its end */
 	inproc_free(p);
 	char *all = end_of_a_session(42, 0, true);
-	ck_assert_uint_ge(p->feed_parts, 2);
+	ck_assert_uint_ge(p->feed_parts, 3);
 	/* buffers are up to twice as long as what is in them */
 	ck_assert_uint_lt(p->client_bytes_peak, 2 * LIMIT_TURN_EVENT_BYTES + 4 * MIB);
 	ck_assert_uint_eq(strlen(all), 7 * strlen(six));

@@ -1,7 +1,7 @@
 """What ZooKeeper added after 3.8.0: the zxid of a watch event, and READ for exists."""
 
 from behaviour import area, rule
-from zkwire import ALL, CHANGED, CREATED, NOAUTH, NONODE, OK, READ, acl_world
+from zkwire import ALL, CHANGED, CHILD, CREATED, NOAUTH, NONODE, OK, READ, acl_world
 
 
 def event_zxids(s, **handshake):
@@ -71,6 +71,6 @@ def watches_need_read(t):
             t.eq(returning.take_events(), [(CREATED, "/open")], "watches that are registered again")
             owner.must("set_acl", "/shut", acl_world(ALL))
             owner.must("set", "/shut", b"2")
-            for client in (live, returning):
+            for client, owed in (live, [CREATED]), (returning, [CHANGED, CHILD]):
                 client.must("sync", "/")
-                t.eq(client.take_events(), [(CHANGED, "/shut")], "the first change that may be read")
+                t.eq(client.take_events(), [(kind, "/shut") for kind in owed], "once it may be read")
