@@ -8,7 +8,8 @@ enum word_code {
 	WORD_CODE_OWN_SESSIONS, /* likewise, except for its own sessions, which follow */
 	WORD_CODE_NO_LOGIN,
 	WORD_CODE_EMPTY, /* the member has no data, and waits for an ensemble */
-	/* ZooKeeper's sentences, which agents compare whole, so they have no line: */
+	/* These have no line, since ZooKeeper's agents or pando 0.13.0 would stumble over it: */
+	WORD_CODE_OLD_PASSWORDS, /* the list of oldp follows */
 	WORD_CODE_NOT_LISTED,
 	WORD_CODE_NOT_SERVING,
 };

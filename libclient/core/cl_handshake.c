@@ -54,5 +54,5 @@ void handshake_received(struct cl *cl, struct cl_attempt *a, size_t bytes)
 		is_valid = session_shaken(cl, a, h->in + 4, len);
 	}
 	if (!is_valid)
-		dial_close(cl, a, PANDO_REASON_CLOSED, "the handshake was refused");
+		dial_close(cl, a, PANDO_REASON_OTHER, "the handshake was refused");
 }

@@ -23,6 +23,7 @@ from command import PATIENCE, TOOL, environment, expect, pando
 from command_lines import TEAM, for_super_user
 from command_table import PREPARE
 from ensemble import Ensemble
+from fake_server import Words
 from grpc_wire import Connection, decode, framed
 from logins import SUPER_DIGEST
 from proxy import Proxy
@@ -507,6 +508,16 @@ class Outage(Proxy):
             client.close()
         else:
             super()._serve(client)
+
+
+def test_a_strange_answer_is_no_empty_list_of_old_passwords(t):
+    s = TeamServer(t)
+    with s.server, Words("leader") as stranger:
+        stranger.answers[b"oldp"] = "HTTP/1.1 400 Bad Request\r\n\r\n"
+        old = s.team("app")
+        s.run("user passwd -g --keep-old app")
+        with client(s.server, old):
+            s.run(f"-s {stranger.host},{s.server.hosts} user passwd --drop-old --wait 100ms app", "ended session")
 
 
 def test_the_wait_for_old_passwords_outlasts_an_outage(t):

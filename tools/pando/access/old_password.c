@@ -26,7 +26,7 @@ static int ask_sessions(
 	*ret_answer = REFUSED_BY_ALL;
 	for (int i = 0; r == OK && *ret_answer != LISTED && i < count; i++) {
 		char *text = (char *)servers[i].answer.p;
-		if (servers[i].answer.len > 0 && servers[i].code == WORD_CODE_NONE) {
+		if (servers[i].code == WORD_CODE_OLD_PASSWORDS) {
 			*ret_answer = LISTED;
 			take_sessions(strchr(text, '\n'), account, &found);
 		} else if (!four_not_listed(&servers[i]) && servers[i].code != WORD_CODE_NO_RIGHT) {

@@ -24,6 +24,8 @@ static enum word_code code_of_sentence(const char *answer)
 		return WORD_CODE_NO_LOGIN;
 	if (begins(after_word, " is not executed because"))
 		return WORD_CODE_NOT_LISTED;
+	if (begins(answer, "Sessions with an old password:\n"))
+		return WORD_CODE_OLD_PASSWORDS;
 	if (strcmp(answer, NOT_SERVING) == 0)
 		return WORD_CODE_NOT_SERVING;
 	const char *reason = strstr(answer, "\nReason: ");

@@ -13,6 +13,7 @@ static struct path_list find(struct app *a, const char *path, bool with_missing)
 	rt_set_init(&found.set);
 	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_my_subtrees_async(a->main.client, 0, ask_done, k), NULL);
+	app_forget(a); /* whatever has stopped this wait stops the next too */
 	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++) {
 		const struct pando_acl *one = &k->reply->acl[i];
 		bool is_wanted = strcmp(one->scheme, POLICY_SUBTREE) == 0 ||
