@@ -24,7 +24,7 @@ KEY_TABLE = ROOT / "daemon/conf/conf_keys.c"
 PROSE = set("command commands data does ensemble has is keeps peer serves socket state updates".split())
 # What looks like a key, but is a name from a Stat, a certificate, a file or another program.
 NOT_KEYS = set("""aclVersion attachedTo cZxid dataVersion mZxid pZxid serverAuth useKeyTab zkCli zkCli.sh state.claimed
-    run_conf.set_at ssl.quorum mutualTLS encrypt.key encrypt.salt gRPC""".split())
+    run_conf.set_at ssl.quorum mutualTLS encrypt.key encrypt.salt gRPC sessionId""".split())
 FILE_SUFFIX = r"\.(md|conf|cfg|cnf|crt|pem|db|log|ya?ml|json|properties|env|com|net|org)$"
 
 

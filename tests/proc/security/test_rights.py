@@ -164,7 +164,7 @@ CONSUL = [("PUT", "kv/app/k", "v", "TA"), ("GET", "kv/app/k", None, "TA"),
           ("PUT", "txn", '[{"KV": {"Verb": "set", "Key": "app/k"}}]', "TA"), ("PUT", "session/create", "{}", "OTA"),
           ("GET", "session/info/ID", None, "TA"), ("GET", "session/list", None, "TA"),
           ("GET", "session/node/n0", None, "TA"), ("PUT", "session/renew/ID", None, "TA"),
-          ("PUT", "kv/other/k?acquire=ID", "v", "A"), ("PUT", "kv/other/k?release=ID", "v", "OA"),
+          ("PUT", "kv/other/k?acquire=LENT", "v", "A"), ("PUT", "kv/other/k?release=LENT", "v", "OA"),
           *(("GET", path, None, ALL) for path in ("status/leader", "status/peers", "agent/self", "catalog/services")),
           ("DELETE", "kv/app/k", None, "TA"), ("PUT", "session/destroy/ID", None, "TA")]
 
@@ -176,16 +176,17 @@ def test_consul(t):
     with ensemble(t) as s:
         def call(login, method, path, body):
             return s.consul.request(method, "/v1/" + path, {"X-Consul-Token": login} if login else None, body)
-        session = call(CALLERS["T"], "PUT", "session/create", '{"Node": "n0", "TTL": "600s"}').json["ID"]
+        session, lent = (call(CALLERS["T"], "PUT", "session/create", '{"Node": "n0", "TTL": "600s"}').json["ID"]
+                         for _ in range(2))
 
         def is_admitted(login, method, path, body):
-            reply = call(login, method, path.replace("ID", session), body)
+            reply = call(login, method, path.replace("ID", session).replace("LENT", lent), body)
             return reply.status == 200 and (method != "GET" or "session" not in path or session.encode() in reply.body)
         for *request, row in CONSUL:
             judge(t, " ".join(request[:2]), row, lambda login, request=request: is_admitted(login, *request))
 
 
-# ---- etcd. The lease 7 is the team's and has no key. The lease 8 has one.
+# ---- etcd. The lease 7 is the team's and has no key. The lease 8 has one. The lease 9 passes to another team.
 
 KEY, LEADER = [(1, b"/app/k")], [(1, b"/app/e"), (2, b"/app/e/8"), (3, 1), (4, 8)]
 PERMISSION = [(1, b"r"), (2, [(2, b"z")])]
@@ -195,7 +196,7 @@ ETCD = [
     ("Watch/Watch", [(1, KEY)], "TA"), ("Lease/LeaseGrant", [(1, 600)], "OTA"),
     ("Lease/LeaseKeepAlive", [(1, 7)], "TA"), ("Lease/LeaseKeepAlive", [(1, 8)], "TA"),
     ("Lease/LeaseTimeToLive", [(1, 7)], "TA"), ("Lease/LeaseLeases", [], "OTA"),
-    ("KV/Put", [(1, b"/other/k"), (3, 7)], "A"), ("KV/DeleteRange", [(1, b"/other/k")], "OA"),
+    ("KV/Put", [(1, b"/other/k"), (3, 9)], "A"), ("KV/DeleteRange", [(1, b"/other/k")], "OA"),
     ("Lock/Lock", [(1, b"/app/l"), (2, 8)], "TA"), ("Lock/Unlock", [(1, b"/app/l/8")], "TA"),
     ("Election/Campaign", [(1, b"/app/e"), (2, 8)], "TA"), ("Election/Leader", [(1, b"/app/e")], "TA"),
     ("Election/Observe", [(1, b"/app/e")], "TA"), ("Election/Proclaim", [(1, LEADER)], "TA"),
@@ -229,12 +230,12 @@ def test_etcd(t):
     with ensemble(t) as s, Connection(s.etcd) as c:
         tokens = {login: login and etcd_call(c, "Auth/Authenticate", [(1, login[:-3].encode()), (2, b"pw")],
                                              None)[1][2][0].decode() for login in CALLERS.values()}
-        for lease in 7, 8:
+        for lease in 7, 8, 9:
             etcd_call(c, "Lease/LeaseGrant", [(1, 600), (2, lease)], tokens[CALLERS["T"]])
         listed = {login: {decode(one)[1][0]
                           for one in etcd_call(c, "Lease/LeaseLeases", [], tokens[login])[1].get(2, [])}
                   for login in ("app:pw", "other:pw")}
-        t.eq(listed, {"app:pw": {7, 8}, "other:pw": set()}, "the leases without keys")
+        t.eq(listed, {"app:pw": {7, 8, 9}, "other:pw": set()}, "the leases without keys")
         for method, request, row in ETCD:
             judge(t, f"{method} {request}", row,
                   lambda login, method=method, request=request: not etcd_call(c, method, request, tokens[login])[0])

@@ -127,6 +127,7 @@ def test_a_login_gives_the_right(t):
         ann.must("set", "/x", b"new")
         t.eq(c.take_events(), [], "before")
         c.must("auth", "digest", b"ann:secret")
+        c.must("exists", "/x")
         t.eq(c.take_events(), [(CHANGED, "/x")], "after")
 
 

@@ -651,7 +651,7 @@ def test_a_quota_for_the_root(t, p):
         p.succeeds("--data", server.data, "--export-zookeeper", exported)
         with server.start().client() as later:
             t.eq([later.err("delete", limits), later.err("create", limits)], [0, BADARGUMENTS], "its removal")
-    with p.serving(exported) as copy, copy.client() as c:
+    with p.serving(exported, "--zookeeper-log-dir", exported) as copy, copy.client() as c:
         t.eq(c.must("children", "/zookeeper/quota"), [], "the export")
 
 

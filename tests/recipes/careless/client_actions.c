@@ -142,7 +142,16 @@ static void on_timer(struct pando *c, void *arg)
 static void on_state(struct pando *c, enum pando_state state, void *o) { called_back(o); }
 static void on_run(void *arg) { called_directly(); }
 
-NEW(pando_watch_new, WATCH, client, on_event, o)
+/* The second callback may only be given before the watch is set. */
+static struct pando_watch *new_watch(void *o)
+{
+	struct pando_watch *watch = pando_watch_new(client, on_event, o);
+	if (watch != NULL && draw(2))
+		pando_watch_on_refusal(watch, on_event);
+	return watch;
+}
+
+NEW(new_watch, WATCH, o)
 BOTH(pando_watch_add, WATCH, on_reply, o->handle, NODE, draw(2))
 FREE(pando_watch_free, WATCH)
 NEW(pando_timer_new, TIMER, client, on_timer, o)
@@ -169,6 +178,7 @@ ACTION(inspect, NO_OBJECT, ANYWHERE)
 	pando_login_refused(client);
 	pando_server(client, text, draw(sizeof text));
 	pando_trouble(client, text, draw(sizeof text));
+	pando_trouble_reason(client);
 	pando_digest_id("a:b", text, draw(sizeof text));
 	pando_set_last_error(-(int)draw(130), pando_version());
 	REQUIRE(pando_last_error_text() && pando_name(pando_last_error()) && pando_text(1));

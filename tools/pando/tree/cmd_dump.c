@@ -451,7 +451,7 @@ static const struct cmd cmds[] = {
 		CMD_HERE | CMD_SUBTREE | CMD_READS,
 		.example = "pando dump /demo/db" },
 	{ "load", "[FILE]", "create the nodes in a dump", load_opts, load, CMD_WRITES | CMD_BULK,
-		.example = "pando dump /demo/db >db.dump; pando load --replace db.dump" },
+		.example = "pando dump /demo/db >db.json; pando load --replace db.json" },
 	{ 0 },
 };
 
