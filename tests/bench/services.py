@@ -11,15 +11,14 @@ import subprocess
 import sys
 import tempfile
 
+import apps
 import compare_report
 import etcd_cluster
-import apps
 import figures
 import golang
 import jvm
 import services_systems as systems
 import surroundings
-import vault_server
 import wires
 from compare_kinds import use_default_java
 
