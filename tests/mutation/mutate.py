@@ -165,7 +165,7 @@ def failure_of(test: Test, variant: Variant, sound: Variant) -> str | None:
     limit = math.ceil(3 * test.seconds) + (20 if test.program == COMMAND else 2)
     failure = run(variant, test, limit, {}).failure
     # Load can fail a test that has real timeouts, and a case may need the cases before it.
-    if failure is not None and test.launcher:
+    if failure is not None and test.is_pytest:
         return run(variant, test, limit, {}).failure if run(sound, test, limit, {}).failure is None else None
     return failure
 
