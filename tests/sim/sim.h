@@ -164,7 +164,7 @@ struct sim_server {
 	struct admit admit;
 	struct rt_buf hello; /* that it says */
 	int64_t paused_until_us;
-	int64_t slow_write_ms; /* how long its next write to a client takes */
+	int64_t slow_output_ms; /* see next_output_ms in inproc.h */
 	struct sim_event *missed; /* meanwhile, oldest first */
 	struct sim_event awake;
 	int64_t clock_ms; /* what its clock was at the world's beginning */

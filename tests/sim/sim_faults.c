@@ -546,7 +546,7 @@ static void act(struct sim *sim, enum fault fault)
 		break;
 	case FAULT_PAUSE:
 		if (s->up && some_us % 3 == 0)
-			s->slow_write_ms = some_us / MS;
+			s->slow_output_ms = some_us / MS;
 		else if (s->up)
 			server_pause(s, some_us);
 		break;
@@ -613,6 +613,7 @@ void plan_heal(struct sim *sim)
 		sim_cancel(sim, &s->stop);
 		sim_cancel(sim, &s->stun);
 		sim_cancel(sim, &s->relapse);
+		s->slow_output_ms = 0;
 		if (s->paces[SIM_LOG_DIR].until_us > sim->now_us && sim_is_set(&s->disk) && !s->disk.waits)
 			sim_at(sim, &s->disk, sim->now_us);
 		if (sim_is_set(&s->store) && !s->store.waits)

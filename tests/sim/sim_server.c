@@ -202,22 +202,22 @@ static void end_turn(struct sim_server *s)
 
 /* A turn in which sending takes time. The server's clock runs ahead of the world's, so nothing may leave the server
  * until the world has caught up: its other threads stand still, and the output follows with the next turn. False if the
- * turn has sent nothing. */
+ * turn had no output. */
 static bool run_slow_turn(struct sim_server *s, uint32_t shard)
 {
 	struct inproc *p = server_now(s);
 	p->config.preempts = p->config.stands_in = false;
-	p->next_write_ms = s->slow_write_ms;
+	p->next_output_ms = s->slow_output_ms;
 	p->on_write = promises_check_write;
 	(void)inproc_io(p, shard);
-	bool was_slow = p->next_write_ms == 0;
+	bool was_slow = p->next_output_ms == 0;
 	p->config.preempts = p->config.stands_in = true;
-	p->next_write_ms = 0;
+	p->next_output_ms = 0;
 	p->on_write = NULL;
 	if (!was_slow)
 		return false;
-	server_pause(s, s->slow_write_ms * (MS + 100) + MS); /* its clock may be slow */
-	s->slow_write_ms = 0;
+	server_pause(s, s->slow_output_ms * (MS + 100) + MS); /* its clock may be slow */
+	s->slow_output_ms = 0;
 	soon(s, &s->io[shard]);
 	return true;
 }
@@ -229,7 +229,7 @@ static void run_io(struct sim *sim, struct sim_event *event)
 	if (!s->up || server_sleeps(s, event))
 		return;
 	sim_trace(sim, 1 + shard, s->id);
-	if (s->slow_write_ms > 0 && run_slow_turn(s, shard))
+	if (s->slow_output_ms > 0 && run_slow_turn(s, shard))
 		return;
 	/* Clients cannot tell an event that has waited for their next ping from one that was slow. */
 	const struct inproc_loop *loop = &s->p->io[shard];

@@ -420,6 +420,12 @@ static size_t socket_room(const struct inproc_client *c)
 }
 
 /* What the driver does with a connection that has output, or may have ended, or can be read again. */
+static void take_time(struct inproc *p)
+{
+	p->now_ms += p->next_output_ms;
+	p->next_output_ms = 0;
+}
+
 static bool client_flush(struct inproc *p, struct inproc_client *c)
 {
 	struct srv *s = p->shards[c->shard];
@@ -434,8 +440,7 @@ static bool client_flush(struct inproc *p, struct inproc_client *c)
 		if (!c->reads)
 			c->window_bytes -= n;
 		srv_output_sent(s, c->conn, n);
-		p->now_ms += p->next_write_ms;
-		p->next_write_ms = 0;
+		take_time(p);
 		if (p->bytes_per_ms > 0) {
 			p->now_ms += (int64_t)((p->bytes_in_ms + n) / p->bytes_per_ms);
 			p->bytes_in_ms = (p->bytes_in_ms + n) % p->bytes_per_ms;
@@ -486,7 +491,14 @@ static struct srv_socket hook_probe_socket(const struct srv_conn *conn)
 	return (struct srv_socket){ .has_input = c->to_server.len > c->to_server_at };
 }
 
-static int64_t hook_now_us(void *arg) { return ((struct inproc *)arg)->now_ms * 1000; }
+static int64_t hook_now_us(void *arg)
+{
+	struct inproc *p = arg;
+	for (uint32_t i = 0; p->next_output_ms > 0 && i < p->replica.shard_count; i++)
+		if (p->io[i].runs && p->io[i].shard.fed < p->replica.tail)
+			take_time(p);
+	return p->now_ms * 1000;
+}
 
 static void hook_read_lock(struct replica_shard *sh, bool locked)
 {

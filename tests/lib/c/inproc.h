@@ -119,7 +119,7 @@ struct inproc {
 	int64_t now_ms;
 	int64_t wall_ms;
 	size_t bytes_per_ms, bytes_in_ms; /* unless the first is 0, sending moves the clock */
-	int64_t next_write_ms;            /* how long the next write to a client takes */
+	int64_t next_output_ms;            /* how long the next drain of the feed, or write, takes */
 	/* Is told of each client that a flush writes to, and when that flush began. It may be NULL. */
 	void (*on_write)(const struct inproc_client *c, int64_t began_ms);
 	int64_t contact_ms; /* see srv_conditions; of a server alone, what the test says; else INT64_MAX */

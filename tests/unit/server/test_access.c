@@ -508,7 +508,8 @@ TEST(test_events_stop_at_the_zxid_of_the_revocation)
 	zk_set(root, POLICY_PATH, TENANT);
 	zk_create(root, "/t/app/x/after", "", 0);
 	ck_assert_str_eq(events_of(ann),
-		"CREATED /t/app/before;CREATED /t/app/x/after;CHILDREN_CHANGED /t/app/x;");
+		"CREATED /t/app/before;CREATED /t/app/x/after;CHILDREN_CHANGED /t/app/x;"
+		"DATA_CHANGED /t/app;"); /* the gap */
 }
 
 TEST(test_first_request_after_a_start_is_checked)
@@ -689,6 +690,25 @@ static const struct request {
 	{ WIRE_OP_SYNC, 0, LOOKUP, NULL },
 };
 
+static bool has_missed[USERS]; /* an event, and has not been told of the gap */
+
+/* After a new policy. A user may have other watches than that of the root. */
+static void check_gaps(struct zk_client *c, size_t user)
+{
+	bool is_open = model.mode != POLICY_ENFORCE;
+	bool reads = is_open || model_grants(user, WIRE_PERM_READ, "/");
+	bool is_due = has_missed[user] && reads;
+	const char *told = events_of(c);
+	ck_assert_int_eq(strstr(told, "DATA_CHANGED /;") != NULL, is_due);
+	has_missed[user] = !reads; /* the policy is a node too */
+	for (size_t i = 0; i < PATHS; i++) {
+		char part[64];
+		(void)snprintf(part, sizeof part, " %s;", model_paths[i]);
+		ck_assert(is_open || model_grants(user, WIRE_PERM_READ, model_paths[i]) ||
+			  strstr(told, part) == NULL);
+	}
+}
+
 /* Every user watches the whole tree, and gets the events of what it may read. Returns whether it was refused. */
 static bool try_request(
 	struct zk_client **users, size_t user, const struct request *q, const char *path)
@@ -733,11 +753,14 @@ TEST(test_random_policies_agree_with_the_model, .to = 4)
 	uint32_t refused = 0;
 	rt_rand_seed(&r, (uint64_t)_i + 1);
 	for (size_t i = 0; i < USERS; i++) {
+		has_missed[i] = false;
 		users[i] = client(logins[i]);
 		ck_ok(ask(users[i], WIRE_OP_ADD_WATCH, "/"));
 	}
 	for (int round = 0; round < POLICIES; round++) {
 		draw_policy(&r);
+		for (size_t i = 0; i < USERS; i++)
+			check_gaps(users[i], i);
 		for (int i = 0; i < REQUESTS; i++) {
 			size_t user = rt_rand_below(&r, USERS), path = rt_rand_below(&r, PATHS);
 			size_t request = rt_rand_below(&r, countof(requests));
