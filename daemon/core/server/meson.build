@@ -5,6 +5,7 @@ server_sources = files(
   'srv_access.c', 'srv_accounts.c', 'srv_copies.c', 'srv_visibility.c', 'keys/srv_keys_past.c', 'srv_audit.c',
   'srv_auth.c', 'srv_backup.c', 'srv_watch.c', 'srv_withheld.c', 'srv_word.c',
   'srv_command.c', 'srv_defer.c', 'srv_grace.c', 'srv_latency.c', 'srv_output.c', 'srv_page.c',
+  'srv_past_policy.c',
   'srv_callers.c', 'srv_internal.c', 'srv_message.c', 'srv_multi_read.c',
   'admit/srv_fair.c', 'admit/srv_full.c', 'admit/srv_window.c', 'admit/srv_limits.c', 'admit/srv_tenants.c',
   'srv_carrier.c', 'keys/srv_spans.c', 'keys/srv_keys.c', 'keys/srv_keys_leases.c', 'keys/srv_keys_notice.c',

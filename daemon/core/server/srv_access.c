@@ -5,6 +5,7 @@
 #include "daemon/core/server/srv_int.h"
 
 #include "common/policy/policy_warn.h"
+#include "daemon/core/server/srv_past_policy.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -64,6 +65,7 @@ void access_done(struct srv *s)
 {
 	accounts_free(s->accounts);
 	policy_free(s->policy);
+	past_policy_free(s->past_policy);
 	rt_free(s->access_log);
 }
 

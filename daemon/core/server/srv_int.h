@@ -425,9 +425,9 @@ struct srv {
 
 	struct policy *policy;  /* as of zxid; NULL for none */
 	bool policy_known;      /* false from the start, and from a snapshot, until the next view */
-	uint64_t policy_number; /* grows with each change */
+	uint64_t policy_number, accounts_number; /* each grows with every change */
 	struct accounts *accounts; /* like the policy, and known when that is */
-	uint64_t accounts_number;
+	struct past_policy *past_policy;
 	struct access_log *access_log;
 	struct limits limits;
 	struct own_carrier carrier;

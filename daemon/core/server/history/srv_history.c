@@ -2,6 +2,7 @@
  * head of the connection's input until it is answered, and is served twice with a view: to ask, and to reply. A recheck
  * adds a third time. */
 #include "daemon/core/server/history/srv_history_int.h"
+#include "daemon/core/server/srv_past_policy.h"
 
 #include "schema/runtime/rt_auto.h"
 
@@ -183,7 +184,8 @@ static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *vie
 {
 	if (q->op == WIRE_OP_PANDO_HISTORY_STATUS)
 		return history_filter_status(s, c, view, q, out);
-	struct policy *then = q->has_policy ? policy_parse(rt_buf_view(&q->policy), NULL) : NULL;
+	const struct policy *then = q->has_policy ? past_policy_of(s, rt_buf_view(&q->policy), NULL)
+						  : NULL;
 	if (q->has_policy && then == NULL)
 		return ZK_NO_AUTH;
 	struct viewer v = { .s = s, .c = c, .view = view, .then = *conn_caller(s, c), .query = q };
@@ -204,7 +206,6 @@ static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *vie
 	rt_buf_done(&v.masked[0]);
 	rt_buf_done(&v.masked[1]);
 	rt_buf_done(&v.identities);
-	policy_free(then);
 	return err;
 }
 

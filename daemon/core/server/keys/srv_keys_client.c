@@ -24,8 +24,6 @@ void srv_keys_shard_done(struct srv *s)
 	struct shard_keys *keys = s->keys;
 	ASSERT(keys->clients.count == 0 && rt_list_empty(&keys->roots));
 	rt_buf_done(&keys->referred);
-	rt_blob_unref(keys->old_policy_text);
-	policy_free(keys->old_policy);
 	rt_set_done(&keys->clients);
 	rt_set_done(&keys->watches);
 	rt_buf_done(&keys->path);

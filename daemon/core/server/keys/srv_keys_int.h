@@ -57,13 +57,10 @@ struct shard_keys {
 	struct rt_list roots;  /* of struct watched_root */
 	struct rt_set watches; /* by connection and id */
 	uint64_t watches_made;
-	struct rt_buf referred; /* see srv_keys_past.c */
-	/* The policy text of the RESTRICTION_ROLES that was needed last, or NULL. */
-	struct rt_blob *old_policy_text;
-	struct policy *old_policy; /* the same, parsed */
-	struct acl_memo verdicts;  /* empty between passes */
-	struct rt_buf path;        /* scratch */
-	struct rt_buf events;      /* likewise */
+	struct rt_buf referred;   /* see srv_keys_past.c */
+	struct acl_memo verdicts; /* empty between passes */
+	struct rt_buf path;       /* scratch */
+	struct rt_buf events;     /* likewise */
 
 	bool root_exists[SRV_CLOSED_ROOTS]; /* as a read has seen; no keyspace is ever deleted */
 };

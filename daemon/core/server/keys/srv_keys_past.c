@@ -1,6 +1,7 @@
 /* Past changes of keys: who may see one, and how those that have left the key history come from the archive. */
 #include "daemon/core/server/keys/srv_keys_int.h"
 
+#include "daemon/core/server/srv_past_policy.h"
 #include "daemon/core/server/srv_visibility.h"
 
 /* How often a client is referred to another member. It may know no other, or all may lack its revision. */
@@ -42,16 +43,11 @@ static void note_forgotten(struct key_pass *pass, int64_t revision)
 /* Changes are checked in order, so one parsed policy serves a long run of them. */
 static void see_roles(struct visibility *k, struct key_pass *pass, struct rt_slice text)
 {
-	struct shard_keys *keys = pass->s->keys;
-	if (text.len > 0 && !rt_slice_eq(text, rt_blob_slice(keys->old_policy_text))) {
-		rt_blob_unref(keys->old_policy_text);
-		policy_free(keys->old_policy);
-		keys->old_policy_text = rt_blob_new(text);
-		keys->old_policy = policy_parse(text, NULL);
-		pass->steps -= text.len / PARSED_BYTES_PER_STEP;
-	}
-	if (text.len > 0 && keys->old_policy != NULL)
-		visibility_add_roles(k, keys->old_policy);
+	size_t parsed = 0;
+	const struct policy *then = text.len > 0 ? past_policy_of(pass->s, text, &parsed) : NULL;
+	pass->steps -= (int64_t)(parsed / PARSED_BYTES_PER_STEP);
+	if (then != NULL)
+		visibility_add_roles(k, then);
 	else if (text.len > 0 || text.p == NULL)
 		visibility_add_unknown_roles(k);
 }
