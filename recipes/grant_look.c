@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/locks/lock_guess.h"
 #include "common/locks/lock_queue.h"
 
 #define FRONT_PLACES 4
@@ -124,8 +125,9 @@ static void place_seen(struct pando *c, const struct pando_reply *reply, void *a
 	if (k == NULL)
 		return;
 	int rc = reply->result;
-	bool is_data = rc_listed_place(k->all->holders[k->seen].node).foreign &&
-		       (rc == PANDO_NO_AUTH || (rc == PANDO_OK && reply->stat->ephemeral_owner == 0));
+	bool is_ephemeral = rc == PANDO_OK && reply->stat->ephemeral_owner != 0;
+	bool is_data = (rc == PANDO_OK || rc == PANDO_NO_AUTH) &&
+		       lock_classify_listed(k->all->holders[k->seen].node, is_ephemeral) == LOCK_NONE;
 	if (rc == PANDO_NO_NODE || is_data) {
 		holders_remove(k->all, k->seen);
 		rc = PANDO_OK;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/locks/lock_guess.h"
 #include "recipes/rc_int.h"
 
 struct pando_observer {
@@ -36,11 +37,15 @@ static void on_leader(struct pando *c, const struct pando_reply *reply, void *ar
 	struct pando_observer *o = arg;
 	if (!rc_object_answered(&o->object, reply))
 		return;
+	bool is_path = strcmp(o->node, o->object.path) == 0;
+	bool is_ephemeral = reply->result == PANDO_OK && reply->stat->ephemeral_owner != 0;
 	if (reply->result == PANDO_NO_NODE)
 		rc_object_restart(&o->object);
 	else if (reply->result != PANDO_OK)
 		rc_object_fail(&o->object, reply->result);
-	else if (reply->stat->ephemeral_owner == 0 && rc_place_of(o->node).mark == RC_OTHER)
+	else if (is_path && !is_ephemeral)
+		read_page(o, NULL);
+	else if (!is_path && lock_classify_listed(o->node, is_ephemeral) == LOCK_NONE)
 		read_page(o, strrchr(o->node, '/') + 1);
 	else
 		report(o, &(struct pando_holder){ .node = o->node,
@@ -50,12 +55,13 @@ static void on_leader(struct pando *c, const struct pando_reply *reply, void *ar
 				  .since = reply->stat->ctime });
 }
 
+/* `name` is NULL if the path itself is the leader's node. */
 static int read_leader(struct pando_observer *o, const char *name)
 {
-	if (rc_place_of(name).number == RC_LAST_NUMBER)
+	if (name != NULL && rc_place_of(name).number == RC_LAST_NUMBER)
 		return PANDO_SEQUENCE_EXHAUSTED; /* the first name need not be the leader's */
 	free(o->node);
-	o->node = rc_join(o->object.path, name);
+	o->node = name != NULL ? rc_join(o->object.path, name) : strdup(o->object.path);
 	if (o->node == NULL)
 		return PANDO_NO_MEMORY;
 	return pando_get_async(o->object.client, o->node, o->watch, PANDO_FOREVER, on_leader, o);
@@ -83,6 +89,9 @@ static void on_page(struct pando *c, const struct pando_reply *reply, void *arg)
 						   PANDO_FOREVER, on_directory, o));
 	else if (reply->result != PANDO_OK)
 		rc_object_fail(&o->object, reply->result);
+	else if (lock_guess_of_node(o->object.path, reply->stat->ephemeral_owner != 0, false) ==
+		 LOCK_GUESS_OWNER)
+		rc_object_sent(&o->object, read_leader(o, NULL));
 	else if (reply->names_count > 0 &&
 		 rc_contender_of(reply->names[0], reply->stat->cversion).mark != RC_OTHER)
 		rc_object_sent(&o->object, read_leader(o, reply->names[0]));

@@ -117,7 +117,9 @@ bool past_is_foreign_contender(const struct pando_past_node *node)
 {
 	/* The parent's counter is not known here, but it is seldom ahead of the zxid. */
 	int bound = node->stat->czxid < INT32_MAX ? (int)node->stat->czxid : INT32_MAX;
-	return node->stat->ephemeral_owner != 0 && rc_contender_of(node->path, bound).foreign;
+	return lock_classify((struct lock_node){ .path = node->path,
+		       .is_ephemeral = node->stat->ephemeral_owner != 0,
+		       .cversion = bound }) == LOCK_GUESS_RECIPE;
 }
 
 static bool is_leases_of(const char *lock, struct rt_slice path)
@@ -225,7 +227,8 @@ static void grant(struct replay *r, const struct pando_change *cause)
 		if (standing == LOCK_OVERTAKEN)
 			continue;
 		if (c->tenure.guess == NULL)
-			c->tenure.guess = lock_guess_text(lock_guess_of_queue(&r->kinds));
+			c->tenure.guess = lock_guess_text(lock_guess_of_queue(&r->kinds,
+				lock_classify_listed(c->tenure.path, c->tenure.session_id != 0)));
 		if (!c->tenure.held) {
 			c->tenure.held = true;
 			c->tenure.acquired = cause;

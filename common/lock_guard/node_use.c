@@ -1,9 +1,6 @@
 #include "common/lock_guard/node_use.h"
 
-#include <ctype.h>
-
 #include "common/history/past.h"
-#include "common/locks/rc_places.h"
 #include "common/text/path.h"
 
 bool node_is_ensembles_own(struct rt_slice path)
@@ -39,12 +36,22 @@ bool live_node_names_lease(const struct live_node *node, struct rt_buf *out)
 	return true;
 }
 
+enum lock_guess live_node_guess(const struct live_node *node)
+{
+	if (node->root.path.len > 0 || names_a_key(node->path))
+		return LOCK_NONE;
+	return lock_classify((struct lock_node){ .path = node->path,
+		.is_ephemeral = node->owner != 0,
+		.cversion = LOCK_ANY_COUNTER,
+		.has_gate = node->has_gate });
+}
+
 enum node_class live_node_exact_class(const struct live_node *node, int64_t lease_czxid)
 {
 	enum node_class class = live_node_class(node);
-	const char *slash = strrchr(node->path, '/');
-	if (class == NODE_EPHEMERAL && slash != node->path &&
-		(rc_contender_of(slash + 1, -1).foreign || rc_is_kazoos_lease(slash + 1)))
+	enum lock_guess guess = live_node_guess(node);
+	bool is_in_root = strrchr(node->path, '/') == node->path;
+	if (guess == LOCK_CERTAIN || (class == NODE_EPHEMERAL && guess != LOCK_NONE && !is_in_root))
 		return NODE_CONTENDER;
 	if (class != NODE_LEASED || lease_czxid == LEASE_MISSING)
 		return class;
@@ -62,24 +69,26 @@ const char *live_node_objection(const struct live_node *node, enum node_class cl
 	return node_is_of_lock(class) ? node_class_text(class) : NULL;
 }
 
-/* block-0000000001 and release-0000000001 only end like a contender. */
-static bool is_longer_word(const char *name)
+size_t live_node_lock_len(const struct live_node *node, enum node_class class, const char *top)
 {
-	const char *end = strrchr(name, '-');
-	size_t letters = 0;
-	while (end != NULL && end - letters > name && islower((unsigned char)*(end - letters - 1)))
-		letters++;
-	return strstr(name, "__") == NULL && letters > 4 &&
-	       strncmp(end - letters, "latch-", strlen("latch-")) != 0 &&
-	       strncmp(end - letters, "lease-", strlen("lease-")) != 0;
+	const char *path = node->path;
+	bool is_named = strcmp(path, top) == 0 && live_node_class(node) == NODE_EPHEMERAL;
+	if (class == NODE_LOCKED || is_named)
+		return strlen(path);
+	bool is_leftover = class == NODE_DATA && live_node_guess(node) != LOCK_NONE;
+	return class == NODE_CONTENDER || is_leftover ? lock_path_len(path) : 0;
 }
 
-bool live_node_guards_subtree(const char *path, const char *top)
+size_t live_gate_semaphore_len(const char *path, const char *top)
 {
-	const char *name = strrchr(path, '/') + 1;
-	bool is_contender = rc_place_of(path).mark != RC_OTHER && !is_longer_word(name);
-	return names_a_key(path) ||
-	       ((is_contender || rc_is_kazoos_lease(name)) && strcmp(path, top) != 0);
+	size_t len = lock_semaphore_len(path);
+	return len >= strlen(top) && path[len] == RC_KAZOO_GATE[0] ? len : 0;
+}
+
+bool live_node_guards_subtree(const struct live_node *node, const char *top)
+{
+	return names_a_key(node->path) ||
+	       (live_node_guess(node) == LOCK_CERTAIN && strcmp(node->path, top) != 0);
 }
 
 /* Sessions know their nodes, but only a walk finds the keys of leases. And a small subtree costs the server less to

@@ -232,12 +232,6 @@ struct rc_place rc_listed_place(const char *node)
 		.foreign = true };
 }
 
-bool rc_may_be_persistent(const char *name)
-{
-	enum rc_mark mark = rc_place_of(name).mark;
-	return (mark == RC_EXCLUSIVE || mark == RC_SHARED) && strstr(name, "lock__") != NULL;
-}
-
 /* A page orders negative numbers by their digits, which are at most RC_LAST_NUMBER + 1. */
 bool rc_place_is_ordered(struct rc_place place)
 {

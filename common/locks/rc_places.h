@@ -89,8 +89,6 @@ struct rc_place rc_place_of(const char *name);
 struct rc_place rc_contender_of(const char *name, int cversion);
 /* The same for a node that has been listed as a contender, which may be a lease of kazoo's Semaphore. */
 struct rc_place rc_listed_place(const char *node);
-/* Whether the name is one that kazoo gives to contenders, which it alone may make persistent. */
-bool rc_may_be_persistent(const char *name);
 /* Returns the contenders among the names (see rc_contender_of), for free(). They are sorted by number, and a writer
  * precedes a reader with the same number. NULL if there are none or no memory; *ret_count tells which. */
 struct rc_place *rc_places(const char *const *names, size_t count, int cversion, size_t *ret_count);

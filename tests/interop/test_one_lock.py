@@ -21,6 +21,7 @@ import pytest
 import command
 import httpapi
 import jvm
+import lock_views
 import pandotest
 import registries
 import releases
@@ -352,6 +353,18 @@ def holders(t, w, path):
     return nodes
 
 
+@pytest.mark.parametrize_by("name", rivals)
+def test_all_views_agree(t, w, rival):
+    for library, recipe in [(rival, recipe) for recipe in rival.recipes] + w.ours * (rival is w.kazoo):
+        top = new_path()
+        queue = [w.join(library, recipe, top + "/it") for _ in range(2)]
+        holding = queue if queue[0].shared else queue[:1]
+        until("the holders", lambda: all(c.holds for c in holding))
+        lock_views.check(t, w.server, top, top + "/it",
+                         lock_views.Lock(lock_views.CERTAIN, [c.node for c in holding], len(queue) - len(holding)))
+        take_turns(t, w, queue)
+
+
 def test_a_latch_is_not_stranded(t, w):
     """It ignores a change of the node that it watches, and then never hears of the deletion."""
     for recipe in "lock", "elect":
@@ -404,6 +417,7 @@ def test_a_recursive_delete_spares_them(t, w):
         t.ok(delete(top), "a list of members is no lock")
     top = new_path()
     w.client.must("create", top)
+    w.client.must("create", top + "-__lock__")
     w.client.must("create", top + "/" + uuid.uuid4().hex, flags=1)
     t.eq(api.delete("/nodes%s?recursive" % top).code, "in_use", "a lease of kazoo's Semaphore")
     expect(t, pando(w.server, "delete", "-r", top), 5, "--force")

@@ -710,14 +710,15 @@ def test_locks_of_all_protocols(t, page):
             client.must("create", "/two/" + name, b"__REVOKE__", flags=3)
         client.must("create", "/foreign/n_", b"zoe", flags=3)
         client.must("create", "/two/d-lock-", b"behind", flags=3)
-        for path in "/kazoo", "/kazoo-__lock__", "/lasting", "/services":
+        for path in "/kazoo", "/kazoo-__lock__", "/lasting", "/salt", "/salt-__lock__", "/services":
             client.must("create", path)
         for path, flags in ("/kazoo/" + "4" * 32, 1), ("/kazoo-__lock__/a__lock__", 3), ("/lasting/a__lock__", 2), (
-                "/services/" + "4" * 32, 1):
+                "/salt/" + "4" * 32, 0), ("/services/" + "4" * 32, 1):
             client.must("create", path, path[1:8].encode(), flags=flags)
         want = [["/consul/leader=", 1, 0, "ann"], ["/consul/pool", 1, 1, "bob"], ["/etcd/s", 1, 0, "/s/4"],
                 ["/etcd/~/vote", 1, 1, "vote/20000000"], ["/foreign", 1, 0, "zoe"],
-                ["/kazoo", 1, 1, "kazoo/4"], ["/lasting", 1, 0, "lasting"], ["/two", 2, 2, "(asked to release)"]]
+                ["/kazoo", 1, 1, "kazoo/4"], ["/lasting", 1, 0, "lasting"], ["/salt", 1, 0, "salt/44"],
+                ["/two", 2, 2, "(asked to release)"]]
         rows = map(json.loads, Tool(t, server).must("-o", "json", "locks").splitlines())
         t.eq([[row[key] for key in ("path", "holders", "waiters", "id")] for row in rows], want, "the command")
         page.load(server.api.port, "locks")
@@ -727,6 +728,7 @@ def test_locks_of_all_protocols(t, page):
             parseInt(card.querySelector('header .dim').textContent), card.querySelector('td .name').textContent])"""),
              want, "the page")
         t.eq([text.startswith("/foreign") for text in page.texts(".card") if "is a guess" in text], [True], "guesses")
+        t.eq([text[:5] for text in page.texts(".card") if "no session owns" in text], ["/last", "/salt"], "remedies")
         if t.options.screenshots:
             page.screenshot(os.path.join(t.options.screenshots, "all-locks.png"))
         page.node("/etcd/s/4=")
@@ -740,7 +742,8 @@ def test_locks_of_all_protocols(t, page):
             t.eq(len(page.texts(".line .badge.good")), holders, "the holders in the pane of " + path)
         for path, want in [("/consul/leader=", [1, 0]), ("/etcd/~/vote/10000000=", [1, 0]), ("/two/leases", [0, 1]),
                            ("/two/locks/c-lock-0000000000", [1, 0]), ("/etcd/~/members/1=", [0, 0]),
-                           ("/etcd/~/members", [0, 0]), ("/etcd/~", [0, 1])]:
+                           ("/etcd/~/members", [0, 0]), ("/salt", [0, 1]), ("/foreign", [1, 0]),
+                           ("/etcd/~", [0, 1])]:
             page.node(path)
             page.click("button", "Delete")
             page.find("dialog")

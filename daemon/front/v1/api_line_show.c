@@ -1,47 +1,38 @@
-/* GET of a lock: who holds it and who waits. A lock, a semaphore and a lock of keys each become one line of places. */
+#include "daemon/front/v1/api_line_show.h"
+
 #include <stdlib.h>
 
 #include "daemon/front/v1/api_history_int.h"
-#include "daemon/front/v1/api_line.h"
 #include "daemon/front/v1/api_use.h"
 #include "schema/runtime/rt_array.h"
 
-struct contender {
-	size_t place;
-	struct rt_blob *node; /* a get_data_response */
-};
-
-struct show_call {
-	struct call call;
-	struct line line;
-	struct line leases, gate; /* of a semaphore; `line` has copies of their places */
-	/* NULL unless the contenders are keys, which are then named by their paths. */
-	const struct api_keyspace *keyspace;
-	size_t at;     /* the place that is being read */
-	size_t held;   /* how many contenders at the front hold the lock */
-	size_t bytes;  /* of the ids so far */
-	int64_t limit; /* of waiters */
-	int64_t fence; /* to be checked; -1 for none */
-	bool fence_found;
-	int64_t held_since_zxid; /* of a key that is the lock: the oldest write that is known to be its holder's */
-	enum lock_guess guess;
-	struct rt_buf path;
-	struct contender *listed; /* the holders first */
-	size_t listed_count, listed_holders;
-};
-
 static struct show_call *show_of(struct call *call) { return (struct show_call *)call; }
 
-static void clean_show(struct call *call)
+static void view_done(struct line_view *view)
 {
-	struct show_call *show = show_of(call);
-	line_done(&show->line);
-	line_done(&show->leases);
-	line_done(&show->gate);
-	rt_buf_done(&show->path);
-	for (size_t i = 0; i < show->listed_count; i++)
-		rt_blob_unref(show->listed[i].node);
-	rt_free(show->listed);
+	line_done(&view->line);
+	line_done(&view->leases);
+	line_done(&view->gate);
+	for (size_t i = 0; i < view->listed_count; i++)
+		rt_blob_unref(view->listed[i].node);
+	rt_free(view->listed);
+	*view = (struct line_view){ 0 };
+}
+
+void show_clean(struct call *call)
+{
+	view_done(&show_of(call)->view);
+	rt_buf_done(&show_of(call)->path);
+}
+
+/* Whether a search passes over this lock, which has then been done. */
+static bool passes_over(struct show_call *show, bool is_hidden)
+{
+	if (!is_hidden || show->then == NULL)
+		return false;
+	show->view.is_hidden = true;
+	show->then(&show->call);
+	return true;
 }
 
 static call_item_fn contender_json;
@@ -49,7 +40,11 @@ static call_item_fn contender_json;
 static void answer_line(struct show_call *show)
 {
 	struct call *call = &show->call;
-	call_set_index(call, show->line.index);
+	if (show->then != NULL) {
+		show->then(call);
+		return;
+	}
+	call_set_index(call, show->view.line.index);
 	if (show->fence >= 0 && !show->fence_found) {
 		call_fail(call, (struct http_error){ .status = 409,
 					.code = "stale_fence",
@@ -58,14 +53,16 @@ static void answer_line(struct show_call *show)
 		return;
 	}
 	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "holders");
-	call_list_add_items(call, 0, show->listed_holders, contender_json);
+	call_list_add_items(call, 0, show->view.listed_holders, contender_json);
 	call_list_next(call, "waiters");
-	call_list_add_items(call, show->listed_holders, show->listed_count, contender_json);
+	call_list_add_items(
+		call, show->view.listed_holders, show->view.listed_count, contender_json);
 	json_t *object = json_object();
 	os_json_set(object, "numWaiters",
-		json_integer((json_int_t)(show->line.count - show->held) + show->line.rest.count));
-	if (show->guess != LOCK_CERTAIN)
-		os_json_set(object, "guess", json_string(lock_guess_text(show->guess)));
+		json_integer((json_int_t)(show->view.line.count - show->view.held) +
+			     show->view.line.rest.count));
+	if (show->view.guess != LOCK_CERTAIN)
+		os_json_set(object, "guess", json_string(lock_guess_text(show->view.guess)));
 	call_list_answer(call, object);
 }
 
@@ -80,9 +77,9 @@ static struct rt_slice lease_id_of(const char *contender)
 /* Why `pando revoke` would refuse to write the node at this place, or NULL. */
 static const char *revoke_obstacle(const struct show_call *show, size_t at)
 {
-	const struct line *line = &show->line;
+	const struct line *line = &show->view.line;
 	struct rc_place own = rc_place_of(line->places[at].name);
-	if (show->keyspace != NULL)
+	if (show->view.keyspace != NULL)
 		return "keyspace";
 	if (own.mark == RC_OTHER)
 		return "recipe";
@@ -99,15 +96,16 @@ static const char *revoke_obstacle(const struct show_call *show, size_t at)
 /* A key's fencing token is a revision. A key that is itself the lock predates its holder, so its last write counts. */
 static int64_t fence_of(const struct show_call *show, const struct wire_stat *stat)
 {
-	if (show->keyspace == NULL)
+	if (show->view.keyspace == NULL)
 		return stat->czxid;
-	return (names_a_key(show->call.path) ? stat->mzxid : stat->czxid) + show->keyspace->offset;
+	return (names_a_key(show->call.path) ? stat->mzxid : stat->czxid) +
+	       show->view.keyspace->offset;
 }
 
 /* Valid until the next call. */
 static struct rt_slice path_at(struct show_call *show, size_t at)
 {
-	const char *name = show->line.places[at].name;
+	const char *name = show->view.line.places[at].name;
 	rt_buf_clear(&show->path);
 	if (name[0] == '/')
 		rt_buf_str(&show->path, name);
@@ -118,23 +116,45 @@ static struct rt_slice path_at(struct show_call *show, size_t at)
 	return rt_buf_view(&show->path);
 }
 
+const char *show_path_of(struct show_call *show, size_t at)
+{
+	path_at(show, at);
+	rt_buf_char(&show->path, '\0');
+	return (const char *)show->path.p;
+}
+
+/* Whether only its Stat tells that the place is a contender's. */
+static bool may_be_data(struct show_call *show, size_t at)
+{
+	return lock_classify_listed(show_path_of(show, at), false) == LOCK_NONE;
+}
+
+struct wire_get_data_response show_node_of(const struct show_call *show, size_t index)
+{
+	const struct rt_blob *blob = show->view.listed[index].node;
+	struct rt_reader record = rt_reader_of(blob->bytes, blob->len);
+	struct wire_get_data_response node;
+	PORT_DECODE(&record, wire_get_data_response, &node);
+	node.stat.czxid = fence_of(show, &node.stat);
+	if (show->view.keyspace != NULL && names_a_key(show->call.path))
+		node.stat.ctime = node.stat.mtime;
+	return node;
+}
+
 static json_t *contender_json(struct call *call, size_t index)
 {
 	struct show_call *show = show_of(call);
-	struct contender listed = show->listed[index];
-	struct rt_reader record = rt_reader_of(listed.node->bytes, listed.node->len);
-	struct wire_get_data_response node;
-	PORT_DECODE(&record, wire_get_data_response, &node);
-
-	const struct rc_place *place = &show->line.places[listed.place];
-	bool is_key = show->keyspace != NULL, is_lock = is_key && names_a_key(call->path);
-	node.stat.czxid = fence_of(show, &node.stat);
-	node.stat.ctime = is_lock ? node.stat.mtime : node.stat.ctime;
+	struct contender listed = show->view.listed[index];
+	struct wire_get_data_response node = show_node_of(show, index);
+	const struct rc_place *place = &show->view.line.places[listed.place];
+	bool is_key = show->view.keyspace != NULL, is_lock = is_key && names_a_key(call->path);
 	json_t *object = line_contender_json(path_at(show, listed.place), place->mark, &node);
-	const char *obstacle = listed.place < show->held ? revoke_obstacle(show, listed.place)
-							 : NULL;
+	const char *obstacle = listed.place < show->view.held ? revoke_obstacle(show, listed.place)
+							      : NULL;
 	if (obstacle != NULL)
 		os_json_set(object, "irrevocable", json_string(obstacle));
+	if (api_owner_of(&node.stat) == 0)
+		os_json_set(object, "unowned", json_string(LOCK_UNOWNED_TEXT));
 	if (is_key && !is_lock)
 		os_json_set(object, "lease", os_json_text(lease_id_of(place->name)));
 	return object;
@@ -157,7 +177,7 @@ static void on_writes(struct call *call, struct reply *reply)
 		if (is_held)
 			show->held_since_zxid = c->before->stat->mzxid;
 	}
-	show->fence_found = show->held_since_zxid + show->keyspace->offset <= show->fence;
+	show->fence_found = show->held_since_zxid + show->view.keyspace->offset <= show->fence;
 	if (is_held && !show->fence_found && page->stop == PANDO_STOP_MORE)
 		trace_holder(
 			show, (struct wire_history_position){ page->next.zxid, page->next.index });
@@ -178,32 +198,39 @@ static void trace_holder(struct show_call *show, struct wire_history_position to
 
 static bool may_be_earlier_token(const struct show_call *show, const struct wire_stat *key)
 {
-	return show->keyspace != NULL && names_a_key(show->call.path) &&
-	       key->ephemeral_owner != 0 && show->fence >= key->czxid + show->keyspace->offset &&
-	       show->fence < key->mzxid + show->keyspace->offset;
+	return show->view.keyspace != NULL && names_a_key(show->call.path) &&
+	       key->ephemeral_owner != 0 &&
+	       show->fence >= key->czxid + show->view.keyspace->offset &&
+	       show->fence < key->mzxid + show->view.keyspace->offset;
 }
 
 static void on_contender(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
-	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+	if (passes_over(show, reply->err == ZK_NO_AUTH) ||
+		(reply->err != ZK_NO_NODE && !call_expect_ok(call, reply)))
 		return;
 	if (reply->err == ZK_OK) {
 		struct rt_slice record = rt_slice_of(reply->body.p, rt_left(&reply->body));
 		struct wire_get_data_response node;
 		API_DECODE(reply, get_data_response, &node);
-		bool holds = show->at < show->held;
+		bool holds = show->view.at < show->view.held;
+		if (show->view.listed_count == 0 && show->view.keyspace == NULL &&
+			show->view.guess == LOCK_CERTAIN)
+			show->view.guess = lock_guess_of_queue(&show->view.kinds,
+				lock_classify_listed(show_path_of(show, show->view.at),
+					api_owner_of(&node.stat) != 0));
 		show->fence_found |= holds && fence_of(show, &node.stat) == show->fence;
-		if (show->bytes < API_PAGE_BYTES) {
-			show->listed = rt_array_grow(
-				show->listed, show->listed_count, sizeof *show->listed);
-			show->listed[show->listed_count++] =
-				(struct contender){ show->at, rt_blob_new(record) };
-			show->listed_holders += holds;
+		if (show->view.bytes < API_PAGE_BYTES) {
+			show->view.listed = rt_array_grow(show->view.listed,
+				show->view.listed_count, sizeof *show->view.listed);
+			show->view.listed[show->view.listed_count++] =
+				(struct contender){ show->view.at, rt_blob_new(record) };
+			show->view.listed_holders += holds;
 			call->collected +=
-				sizeof *show->listed + sizeof(struct rt_blob) + record.len;
+				sizeof *show->view.listed + sizeof(struct rt_blob) + record.len;
 		}
-		show->bytes += show->path.len + node.data.len;
+		show->view.bytes += show->path.len + node.data.len;
 		if (holds && may_be_earlier_token(show, &node.stat)) {
 			show->held_since_zxid = node.stat.mzxid;
 			trace_holder(
@@ -211,17 +238,19 @@ static void on_contender(struct call *call, struct reply *reply)
 			return;
 		}
 	}
-	show->at++;
+	show->view.at++;
 	read_next(show);
 }
 
 static void read_next(struct show_call *show)
 {
-	if (show->at >= show->line.count || show->at == show->held + (size_t)show->limit) {
+	if (show->view.at >= show->view.line.count ||
+		show->view.at == show->view.held + (size_t)show->limit) {
 		answer_line(show);
 		return;
 	}
-	call_read_node(&show->call, WIRE_OP_GET_DATA, path_at(show, show->at), false, on_contender);
+	call_read_node(
+		&show->call, WIRE_OP_GET_DATA, path_at(show, show->view.at), false, on_contender);
 }
 
 static struct rc_place *add_places(struct line *line, size_t count)
@@ -236,13 +265,14 @@ static struct rc_place *add_places(struct line *line, size_t count)
 /* For a path outside the keyspaces that has no contenders. No token is confirmed on a guess. */
 static void show_node(struct show_call *show)
 {
-	struct line *line = &show->line;
-	show->keyspace = NULL;
-	show->guess = lock_guess_of_node(show->call.path, line->is_ephemeral, line->has_content);
-	if (show->guess == LOCK_GUESS_OWNER && show->fence < 0) {
+	struct line *line = &show->view.line;
+	show->view.keyspace = NULL;
+	show->view.guess =
+		lock_guess_of_node(show->call.path, line->is_ephemeral, line->has_content);
+	if (show->view.guess == LOCK_GUESS_OWNER && show->fence < 0) {
 		*add_places(line, 1) =
 			(struct rc_place){ .name = show->call.path, .mark = RC_EXCLUSIVE };
-		show->held = 1;
+		show->view.held = 1;
 	}
 	read_next(show);
 }
@@ -251,14 +281,14 @@ static void show_node(struct show_call *show)
 
 static void find_key_holders(struct show_call *show, struct rt_slice semaphore)
 {
-	struct line *line = &show->line;
+	struct line *line = &show->view.line;
 	for (size_t i = 0; i < line->count; i++) {
 		struct rc_place *place = &line->places[i];
 		bool holds = key_contender_holds(
-			show->keyspace->root, i, lease_id_of(place->name), semaphore);
+			show->view.keyspace->root, i, lease_id_of(place->name), semaphore);
 		place->number = (long long)(holds ? i : line->count + i);
 		place->mark = semaphore.len > 0 ? RC_LEASE : RC_EXCLUSIVE;
-		show->held += holds;
+		show->view.held += holds;
 	}
 	qsort(line->places, line->count, sizeof *line->places, rc_place_compare);
 	read_next(show);
@@ -267,7 +297,8 @@ static void find_key_holders(struct show_call *show, struct rt_slice semaphore)
 static void on_semaphore_key(struct call *call, struct reply *reply)
 {
 	struct wire_get_data_response key = { 0 };
-	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+	if (passes_over(show_of(call), reply->err == ZK_NO_AUTH) ||
+		(reply->err != ZK_NO_NODE && !call_expect_ok(call, reply)))
 		return;
 	if (reply->err == ZK_OK)
 		API_DECODE(reply, get_data_response, &key);
@@ -277,7 +308,7 @@ static void on_semaphore_key(struct call *call, struct reply *reply)
 static void on_keys(struct call *call)
 {
 	struct show_call *show = show_of(call);
-	struct line *line = &show->line;
+	struct line *line = &show->view.line;
 	bool is_key = names_a_key(call->path);
 	for (size_t i = 0; i < call->use->count; i++) {
 		const struct owned_node *key = &call->use->nodes[i];
@@ -289,10 +320,12 @@ static void on_keys(struct call *call)
 		answer_line(show);
 		return;
 	}
-	if (!call_expect_whole_use(call)) /* the holder may be among the rest */
+	/* The holder may be among the rest. */
+	if (passes_over(show, call->use->has_hidden || call->use->is_cut) ||
+		!call_expect_whole_use(call))
 		return;
 	qsort(line->places, line->count, sizeof *line->places, rc_place_compare);
-	if (is_key || show->keyspace->root.is_slashed)
+	if (is_key || show->view.keyspace->root.is_slashed)
 		find_key_holders(show, (struct rt_slice){ 0 });
 	else
 		call_read_node(call, WIRE_OP_GET_DATA,
@@ -302,8 +335,8 @@ static void on_keys(struct call *call)
 static void on_keyspaces(struct call *call)
 {
 	struct show_call *show = show_of(call);
-	show->keyspace = call_keyspace_of(call, call->path);
-	if (show->keyspace->root.path.len > 0)
+	show->view.keyspace = call_keyspace_of(call, call->path);
+	if (show->view.keyspace->root.path.len > 0)
 		call_read_use(call, 1, on_keys);
 	else
 		show_node(show);
@@ -314,13 +347,13 @@ static void on_keyspaces(struct call *call)
 /* Whether the page has all holders and the waiters that were asked for. It has no leases or foreign contenders. */
 static bool page_is_enough(const struct show_call *show)
 {
-	const struct line *line = &show->line;
+	const struct line *line = &show->view.line;
 	for (size_t i = 0; line->rest.more && i < line->count; i++)
 		if (line->places[i].number == RC_LAST_NUMBER)
 			return false; /* an older one may be on a later page */
 	return line->count > 0 && !line->has_others &&
-	       (!line->rest.more ||
-		       (line->rest.count >= 0 && show->held + (size_t)show->limit < line->count));
+	       (!line->rest.more || (line->rest.count >= 0 &&
+					    show->view.held + (size_t)show->limit < line->count));
 }
 
 static void break_ties(struct show_call *show);
@@ -329,18 +362,19 @@ static void on_tied(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
 	struct wire_stat stat = { .czxid = INT64_MAX };
-	struct rc_place *place = &show->line.places[show->at];
-	bool is_hidden = place->foreign && reply->err == ZK_NO_AUTH;
-	if (reply->err != ZK_NO_NODE && !is_hidden && !call_expect_ok(call, reply))
+	struct rc_place *place = &show->view.line.places[show->view.at];
+	bool is_hidden = reply->err == ZK_NO_AUTH && may_be_data(show, show->view.at);
+	if (passes_over(show, reply->err == ZK_NO_AUTH && !is_hidden) ||
+		(reply->err != ZK_NO_NODE && !is_hidden && !call_expect_ok(call, reply)))
 		return;
 	if (reply->err == ZK_OK)
 		API_DECODE(reply, stat, &stat);
 	place->czxid = stat.czxid;
 	place->session = api_owner_of(&stat);
-	if (reply->err == ZK_NO_NODE || (place->foreign && place->session == 0))
-		*place = show->line.places[--show->line.count];
+	if (reply->err == ZK_NO_NODE || (place->session == 0 && may_be_data(show, show->view.at)))
+		*place = show->view.line.places[--show->view.line.count];
 	else
-		show->at++;
+		show->view.at++;
 	break_ties(show);
 }
 
@@ -348,21 +382,20 @@ static void on_tied(struct call *call, struct reply *reply)
  * name needs its Stat too, to tell whether it is a contender at all, and beside a semaphore all do. */
 static void break_ties(struct show_call *show)
 {
-	struct line *line = &show->line;
-	while (show->at < line->count && show->leases.count == 0 &&
-		line->places[show->at].number != RC_LAST_NUMBER && !line->places[show->at].foreign)
-		show->at++;
-	if (show->at < line->count) {
+	struct line *line = &show->view.line;
+	while (show->view.at < line->count && show->view.leases.count == 0 &&
+		line->places[show->view.at].number != RC_LAST_NUMBER &&
+		!may_be_data(show, show->view.at))
+		show->view.at++;
+	if (show->view.at < line->count) {
 		call_read_node(
-			&show->call, WIRE_OP_EXISTS, path_at(show, show->at), false, on_tied);
+			&show->call, WIRE_OP_EXISTS, path_at(show, show->view.at), false, on_tied);
 		return;
 	}
-	show->held = lock_arrange(line->places, &line->count);
-	show->at = 0;
-	struct lock_kinds kinds = { 0 };
+	show->view.held = lock_arrange(line->places, &line->count);
+	show->view.at = 0;
 	for (size_t i = 0; i < line->count; i++)
-		lock_kinds_add(&kinds, line->places[i], 1);
-	show->guess = lock_guess_of_queue(&kinds);
+		lock_kinds_add(&show->view.kinds, line->places[i], 1);
 	if (line->count > 0)
 		read_next(show);
 	else if (line->has_content || names_a_key(show->call.path))
@@ -377,7 +410,7 @@ static bool take_part(struct call *call, struct reply *reply, struct line *part,
 	if (reply->err != ZK_NO_AUTH && !line_take_below(part, call, reply, prefix))
 		return false;
 	if (part->count > 0)
-		memcpy(add_places(&show_of(call)->line, part->count), part->places,
+		memcpy(add_places(&show_of(call)->view.line, part->count), part->places,
 			part->count * sizeof *part->places);
 	call->collected += 2 * part->bytes;
 	return true;
@@ -385,14 +418,14 @@ static bool take_part(struct call *call, struct reply *reply, struct line *part,
 
 static void on_gate(struct call *call, struct reply *reply)
 {
-	if (take_part(call, reply, &show_of(call)->gate, RC_GATE "/"))
+	if (take_part(call, reply, &show_of(call)->view.gate, RC_GATE "/"))
 		break_ties(show_of(call));
 }
 
 static void on_leases(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
-	if (!take_part(call, reply, &show->leases, RC_LEASES "/"))
+	if (!take_part(call, reply, &show->view.leases, RC_LEASES "/"))
 		return;
 	/* The next contender may have its token already, while its node is still at the gate. */
 	if (show->fence >= 0)
@@ -419,8 +452,8 @@ static void on_kazoos_gate(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
 	if (reply->err == ZK_OK)
-		kazoos_leases(&show->line, true);
-	if (take_part(call, reply, &show->gate, RC_KAZOO_GATE "/"))
+		kazoos_leases(&show->view.line, true);
+	if (take_part(call, reply, &show->view.gate, RC_KAZOO_GATE "/"))
 		break_ties(show);
 }
 
@@ -435,43 +468,59 @@ static void read_kazoos_gate(struct show_call *show)
 static void on_line(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
-	if (!line_take(&show->line, call, reply))
+	if (passes_over(show, reply->err == ZK_NO_AUTH) ||
+		!line_take(&show->view.line, call, reply))
 		return;
-	call->collected = show->line.bytes;
-	show->held = lock_count_holders(show->line.places, show->line.count);
+	call->collected = show->view.line.bytes;
+	show->view.held = lock_count_holders(show->view.line.places, show->view.line.count);
 	if (reply->op == WIRE_OP_PANDO_CHILDREN_PAGE && !page_is_enough(show))
 		call_read_node(
 			call, WIRE_OP_GET_CHILDREN2, rt_slice_str(call->path), false, on_line);
-	else if (show->line.has_leases)
+	else if (show->view.line.has_leases)
 		call_read_node(call, WIRE_OP_GET_CHILDREN2, line_path(call, RC_LEASES, &show->path),
 			false, on_leases);
-	else if (kazoos_leases(&show->line, false) > 0)
+	else if (kazoos_leases(&show->view.line, false) > 0)
 		read_kazoos_gate(show);
 	else
 		break_ties(show);
 }
 
-static void read_line(struct call *call)
+void show_read(struct call *call)
 {
+	view_done(&show_of(call)->view);
+	api_use_free(call->use);
+	call->use = NULL;
 	/* The three extra are a holder, the read lock of its downgrade, and one that shows whether there are more. */
 	int32_t limit = (int32_t)show_of(call)->limit + 3;
 	line_read_page(call, RC_EXCLUSIVE, (struct rt_slice){ 0 }, limit, on_line);
 }
 
-static void await_line(struct call *call) { call_wait_for_change(call, WAIT_CHILDREN, read_line); }
+static void await_line(struct call *call) { call_wait_for_change(call, WAIT_CHILDREN, show_read); }
+
+void *show_new(struct api *api, struct http_request *req, size_t size, const char *const *known)
+{
+	struct show_call *show = call_new(api, req, size, known);
+	if (show != NULL) {
+		rt_buf_init(&show->path, SIZE_MAX);
+		show->limit = API_PAGE_DEFAULT;
+		show->fence = -1;
+		show->call.clean = show_clean;
+	}
+	return show;
+}
 
 void line_show(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "fence", "limit", "consistency", "index", "wait",
 		"short", NULL };
-	struct show_call *show = call_new(arg, req, sizeof *show, known);
+	if (http_query(req, "tree") != NULL) {
+		api_get_locks(req, arg);
+		return;
+	}
+	struct show_call *show = show_new(arg, req, sizeof *show, known);
 	if (show == NULL)
 		return;
 	struct call *call = &show->call;
-	rt_buf_init(&show->path, SIZE_MAX);
-	show->limit = API_PAGE_DEFAULT;
-	show->fence = -1;
-	call->clean = clean_show;
 	if (!call_take_path(call, false) || !call_take_consistency(call) ||
 		!call_number(call, "limit", 0, API_PAGE_MAX, &show->limit) ||
 		!call_number(call, "fence", 0, INT64_MAX, &show->fence))

@@ -6,18 +6,34 @@
 
 enum { OWNER_UNREADABLE = -1 };
 
+/* has_gate is true, so that a node is kept until `classify` has looked for the gate. */
 static struct live_node live_node_of(const struct call *call, const char *path, int64_t owner)
 {
-	return (struct live_node){ path, owner, call_keyspace_of(call, path)->root,
-		call->keyspaces->is_hidden };
+	return (struct live_node){ .path = path,
+		.owner = owner,
+		.root = call_keyspace_of(call, path)->root,
+		.is_root_hidden = call->keyspaces->is_hidden,
+		.has_gate = true };
+}
+
+/* Whether the node has the same parent as the one before it in the list, and both or neither need a gate. */
+static bool is_like_previous(const struct api_use *use, size_t at, const char *path)
+{
+	const char *previous = at > 0 ? use->nodes[at - 1].path : NULL;
+	return previous != NULL && lock_needs_gate(previous) == lock_needs_gate(path) &&
+	       rt_slice_eq(path_parent(rt_slice_str(previous)), path_parent(rt_slice_str(path)));
 }
 
 static void classify_next(struct call *call, int64_t lease_czxid)
 {
 	struct owned_node *node = &call->use->nodes[call->use->classified++];
 	struct live_node live = live_node_of(call, node->path, node->owner);
+	live.has_gate = call->use->has_gate;
 	node->class = live_node_exact_class(&live, lease_czxid);
-	node->objection = live_node_objection(&live, node->class);
+	node->guess = live_node_guess(&live);
+	node->lock_len = live_node_lock_len(&live, node->class, call->path);
+	if (!call->use->by_default || live_node_guards_subtree(&live, call->path))
+		node->objection = live_node_objection(&live, node->class);
 }
 
 static const char *find_lock(const struct api_use *use)
@@ -46,7 +62,7 @@ static bool is_in_doubt(const struct api_use *use)
 			       : use->has_hidden || use->is_cut;
 }
 
-static call_reply_fn on_lease;
+static call_reply_fn on_lease, on_gate;
 
 static void classify(struct call *call)
 {
@@ -55,6 +71,13 @@ static void classify(struct call *call)
 	while (use->classified < use->count && lease.len == 0) {
 		const struct owned_node *node = &use->nodes[use->classified];
 		struct live_node live = live_node_of(call, node->path, node->owner);
+		if (lock_needs_gate(node->path) &&
+			!is_like_previous(use, use->classified, node->path)) {
+			rt_buf_fmt(&lease, "%.*s" RC_KAZOO_GATE, (int)lock_path_len(node->path),
+				node->path);
+			call_read_node(call, WIRE_OP_EXISTS, rt_buf_view(&lease), false, on_gate);
+			return;
+		}
 		if (!live_node_names_lease(&live, &lease))
 			classify_next(call, LEASE_MISSING);
 	}
@@ -79,6 +102,32 @@ static void on_lease(struct call *call, struct reply *reply)
 	classify(call);
 }
 
+static void on_gate(struct call *call, struct reply *reply)
+{
+	if (!call_expect_answer(call, reply))
+		return;
+	call->use->has_gate = reply->err == ZK_OK;
+	classify_next(call, LEASE_MISSING);
+	classify(call);
+}
+
+static bool is_wanted(const struct call *call, const struct live_node *node)
+{
+	const struct api_use *use = call->use;
+	bool is_guarded = live_node_guards_subtree(node, call->path);
+	/* A contender that the caller may not read is still known by its name. */
+	if (node->owner == OWNER_UNREADABLE)
+		return is_guarded && !names_a_key(node->path);
+	if (node->owner != 0)
+		return is_guarded || !use->by_default;
+	/* Data can be named like contenders, so one persistent node stands for its siblings. */
+	enum lock_guess guess = live_node_guess(node);
+	if (guess == LOCK_NONE || (use->by_default && !is_guarded))
+		return false;
+	return !is_like_previous(use, use->count, node->path) ||
+	       use->nodes[use->count - 1].guess != guess;
+}
+
 static bool visit(
 	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
 {
@@ -91,18 +140,15 @@ static bool visit(
 		return true;
 	/* Above its own subtrees, a role sees Stats of zeros. */
 	use->has_hidden |= node == NULL || (node->stat.czxid == 0 && node->stat.num_children == 0);
-	if (node != NULL && api_owner_of(&node->stat) == 0)
-		return true;
 	struct owned_node owned = { .path = api_text_of(path),
-		.owner = node != NULL ? node->stat.ephemeral_owner : OWNER_UNREADABLE,
+		.owner = node != NULL ? api_owner_of(&node->stat) : OWNER_UNREADABLE,
 		.czxid = node != NULL ? node->stat.czxid : 0 };
-	/* A contender that the caller may not read is still known by its name. */
-	bool is_guarded = live_node_guards_subtree(owned.path, call->path) &&
-			  (node != NULL || !names_a_key(owned.path));
-	if (!is_guarded && (use->by_default || node == NULL)) {
+	struct live_node live = live_node_of(call, owned.path, owned.owner);
+	if (!is_wanted(call, &live)) {
 		rt_free(owned.path);
 		return true;
 	}
+	owned.guess = live_node_guess(&live);
 	use->nodes = rt_array_grow(use->nodes, use->count, sizeof *use->nodes);
 	use->nodes[use->count++] = owned;
 	call->collected += sizeof *use->nodes + path.len;
@@ -143,8 +189,13 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 	struct rt_reader paths = rt_reader_of(all.ephemerals.p, all.ephemerals.bytes);
 	char **tops = rt_calloc((size_t)all.ephemerals.count + KEYS_SPACES, sizeof *tops);
 	size_t count = 0;
-	for (int32_t i = 0; i < all.ephemerals.count; i++)
-		tops[count++] = api_text_of(rt_get_slice(&paths));
+	for (int32_t i = 0; i < all.ephemerals.count; i++) {
+		char *path = api_text_of(rt_get_slice(&paths));
+		if (call->use->wants_only_locks && lock_classify_listed(path, true) == LOCK_NONE)
+			rt_free(path);
+		else
+			tops[count++] = path;
+	}
 	for (size_t i = 0; i < call->keyspaces->count; i++)
 		if (path_is_within(call->keyspaces->all[i].root.path, rt_slice_str(call->path)))
 			tops[count++] = api_text_of(call->keyspaces->all[i].root.path);
@@ -203,6 +254,12 @@ void call_read_use(struct call *call, int64_t depth, call_step_fn *then)
 	read_use(call, (struct api_use){ .depth = depth, .then = then });
 }
 
+void call_find_locks(struct call *call, call_step_fn *then)
+{
+	read_use(call,
+		(struct api_use){ .depth = INT64_MAX, .wants_only_locks = true, .then = then });
+}
+
 void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
 {
 	bool protects = recursive;
@@ -243,26 +300,44 @@ static json_t *owned_json(struct call *call, size_t index)
 	const struct owned_node *node = &call->use->nodes[index];
 	struct rt_slice path = rt_slice_str(node->path);
 	json_t *object = api_json_at(path);
-	os_json_set(object, "owner",
-		json_string(past_looks_leased(node->path, node->owner) ? "lease" : "session"));
-	if (node->owner != OWNER_UNREADABLE)
+	if (node->owner != 0)
+		os_json_set(object, "owner",
+			json_string(
+				past_looks_leased(node->path, node->owner) ? "lease" : "session"));
+	if (node->owner != 0 && node->owner != OWNER_UNREADABLE)
 		os_json_set(object, "ephemeralOwner", api_json_session(node->owner));
 	if (node->objection != NULL)
 		os_json_set(object, "lock",
 			os_json_text(node->class == NODE_CONTENDER ? path_parent(path) : path));
+	if (node->objection != NULL && lock_guess_text(node->guess) != NULL)
+		os_json_set(object, "guess", json_string(lock_guess_text(node->guess)));
 	return object;
+}
+
+static bool is_listed(const struct owned_node *node, bool is_owned)
+{
+	return is_owned ? node->owner != 0 && node->class != NODE_OWN
+			: node->owner == 0 && node->objection != NULL;
+}
+
+static void list_nodes(struct call *call, bool is_owned)
+{
+	const struct api_use *use = call->use;
+	for (size_t first = 0, end = 0; end <= use->count; end++) {
+		if (end < use->count && is_listed(&use->nodes[end], is_owned))
+			continue;
+		call_list_add_items(call, first, end, owned_json);
+		first = end + 1;
+	}
 }
 
 void call_answer_use(struct call *call)
 {
 	const struct api_use *use = call->use;
 	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "owned");
-	for (size_t first = 0, end = 0; end <= use->count; end++) {
-		if (end < use->count && use->nodes[end].class != NODE_OWN)
-			continue;
-		call_list_add_items(call, first, end, owned_json);
-		first = end + 1;
-	}
+	list_nodes(call, true);
+	call_list_next(call, "unowned");
+	list_nodes(call, false);
 	json_t *tail = json_object(), *roots = json_array();
 	for (size_t i = 0; i < call->keyspaces->count; i++)
 		os_json_append(roots, os_json_text(call->keyspaces->all[i].root.path));

@@ -6,10 +6,13 @@
 #include "common/write_guard/write_guard.h"
 #include "daemon/front/v1/api_keyspaces.h"
 
+/* Or a persistent node that may be a contender, whose owner is 0. */
 struct owned_node {
 	char *path;
 	int64_t owner, czxid;
 	enum node_class class;
+	enum lock_guess guess; /* from live_node_guess */
+	size_t lock_len;       /* from live_node_lock_len */
 	const char *objection; /* from live_node_objection */
 };
 
@@ -25,14 +28,17 @@ struct api_use {
 	size_t seen;    /* for this path */
 	int64_t zxid;   /* at which the walk of this path began */
 	size_t classified;
+	bool has_gate;    /* of the last node that needed one */
 	const char *lock; /* after call_protect_locks: a node that forbids the write, or NULL */
-	bool refuses_locks;
+	bool refuses_locks, wants_only_locks;
 	bool by_default; /* without ?protect: only for live_node_guards_subtree, and only if it is sure */
 	call_step_fn *then;
 };
 
 /* Sets call.keyspaces, and call.use for call.path and `depth` levels below it. The node need not exist. */
 void call_read_use(struct call *call, int64_t depth, call_step_fn *then);
+/* The same at all depths, but it may leave out nodes that are part of no lock. */
+void call_find_locks(struct call *call, call_step_fn *then);
 /* With ?protect, looks whether call.path, or with `recursive` a node below it, is part of a lock, and fails the call if
  * it cannot tell. A recursive write is protected unless ?protect=false. Otherwise call.use stays as it is. All paths
  * of a call share one page of nodes. */

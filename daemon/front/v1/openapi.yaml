@@ -642,6 +642,11 @@ paths:
         For a key that a session of Consul's has locked, `fence` and `since` are those of its last write. `?fence` also
         takes earlier revisions since that session acquired the key, as far as the history shows them.
       parameters:
+        - name: tree
+          in: query
+          schema: {type: boolean}
+          description: |
+            List the locks at and below the path instead, as `pando locks` does. It goes with `short` and `consistency`.
         - $ref: "#/components/parameters/short"
         - $ref: "#/components/parameters/fence"
         - $ref: "#/components/parameters/waiters"
@@ -649,7 +654,14 @@ paths:
         - $ref: "#/components/parameters/index"
         - $ref: "#/components/parameters/wait"
       responses:
-        "200": {$ref: "#/components/responses/Line"}
+        "200":
+          description: The contenders in order, or the locks of a subtree.
+          headers:
+            Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+          content:
+            application/json:
+              schema:
+                anyOf: [{$ref: "#/components/schemas/Line"}, {$ref: "#/components/schemas/Locks"}]
         "409": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     delete:
@@ -865,7 +877,7 @@ components:
       schema: {type: boolean}
       description: |
         Fail with in_use if a node is part of a lock. This is checked just before the write. Unless it is false, a
-        recursive delete fails like that if its subtree has a lock that is in use.
+        recursive delete fails like that if its subtree has what is certainly a lock in use.
     version:
       name: version
       in: query
@@ -1012,15 +1024,7 @@ components:
         Pando-Index: {$ref: "#/components/headers/Pando-Index"}
       content:
         application/json:
-          schema:
-            type: object
-            required: [path, holders, waiters, numWaiters]
-            properties:
-              path: {type: string}
-              holders: {type: array, items: {$ref: "#/components/schemas/Contender"}}
-              waiters: {type: array, items: {$ref: "#/components/schemas/Contender"}}
-              numWaiters: {type: integer}
-              guess: {type: string, description: "Why the holders are only a guess, if they are."}
+          schema: {$ref: "#/components/schemas/Line"}
     Error:
       description: The request has failed.
       headers:
@@ -1106,9 +1110,18 @@ components:
         ttlMs: {type: integer, description: As it was granted. Only for etcd's.}
     Use:
       type: object
-      required: [path, owned, keyspaces, more, hidden]
+      required: [path, owned, unowned, keyspaces, more, hidden]
       properties:
         path: {type: string}
+        unowned:
+          type: array
+          description: Persistent nodes that are certainly part of a lock; one stands for its siblings.
+          items:
+            type: object
+            required: [path, lock]
+            properties:
+              path: {type: string}
+              lock: {type: string}
         owned:
           type: array
           items:
@@ -1121,6 +1134,7 @@ components:
                 $ref: "#/components/schemas/SessionId"
                 description: Absent for a lock's contender that the caller may not read.
               lock: {type: string, description: The path of the lock that the node is part of.}
+              guess: {type: string, description: "Why that is only a guess, if it is."}
         keyspaces: {type: array, items: {type: string}, description: The roots of all keyspaces.}
         keyspacesHidden: {type: boolean, description: "The caller may not read their list, so it is empty."}
         more:
@@ -1257,6 +1271,7 @@ components:
         since: {type: integer, description: "When it joined the line, in milliseconds since 1970."}
         node: {type: string, description: Its node. A transaction that checks it is fenced.}
         lease: {type: string, description: The etcd lease or Consul session after which its key is named.}
+        unowned: {$ref: "#/components/schemas/Unowned"}
         irrevocable:
           enum: [keyspace, recipe, latch]
           description: |
@@ -1265,6 +1280,41 @@ components:
         warning:
           type: string
           description: "In the reply to PUT: it waited for a contender with another kind of name."
+    Unowned: {type: string, description: "Present if the contender's node is persistent. It names the remedy."}
+    Locks:
+      type: object
+      required: [path, locks, more, hidden, ownedOnly]
+      properties:
+        path: {type: string}
+        locks:
+          type: array
+          items:
+            type: object
+            description: Its id, since, session and unowned are those of the first holder.
+            required: [path, numHolders, numWaiters]
+            properties:
+              path: {type: string}
+              numHolders: {type: integer}
+              numWaiters: {type: integer}
+              id: {type: string, description: Its first 200 bytes.}
+              since: {type: integer, description: "When it joined the line, in milliseconds since 1970."}
+              session: {$ref: "#/components/schemas/SessionId"}
+              unowned: {$ref: "#/components/schemas/Unowned"}
+              guess: {type: string, description: "Why this is only a guess, if it is."}
+        more: {type: boolean, description: "The search ended early, after 10,000 nodes at most."}
+        hidden: {type: boolean, description: The caller may not read some nodes.}
+        ownedOnly:
+          type: boolean
+          description: The subtree has 10,000 nodes or more, so a lock whose nodes are all persistent is left out.
+    Line:
+      type: object
+      required: [path, holders, waiters, numWaiters]
+      properties:
+        path: {type: string}
+        holders: {type: array, items: {$ref: "#/components/schemas/Contender"}}
+        waiters: {type: array, items: {$ref: "#/components/schemas/Contender"}}
+        numWaiters: {type: integer}
+        guess: {type: string, description: "Why the holders are only a guess, if they are."}
     Point:
       type: string
       description: A zxid, a time with its zone, an age, or `now`.

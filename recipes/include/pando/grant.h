@@ -248,7 +248,8 @@ void pando_holders_free(struct pando_holders *holders);
  * current leader and then each new one, or NULL when nobody leads. `leader` lasts only for the call. The callback can
  * miss a brief term, and is not called while the client is disconnected. Any `result` but PANDO_OK says why the leader
  * is unknown; after a refusal the observer keeps trying. A leader that was reported with the id `__REVOKE__` is
- * reported again if its id is put back. It returns NULL on failure. */
+ * reported again if its id is put back. If the path is itself an ephemeral node, its owner leads. It returns NULL on
+ * failure. */
 struct pando_observer;
 typedef void pando_observer_fn(
 	struct pando_observer *observer, int result, const pando_holder *leader, void *arg);

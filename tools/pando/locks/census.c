@@ -6,6 +6,7 @@
 #include "common/locks/rc_places.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/history/tenure.h"
@@ -13,6 +14,7 @@
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/subtrees.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 #include "tools/pando/lib/tree/write_rules.h"
 #include "tools/pando/locks/lock_view.h"
 
@@ -23,37 +25,33 @@ const char *contender_name(const char *data)
 
 /* ---- Finding locks ---- */
 
-/* Cuts the last name off a path if it is this one. */
-static bool cut_name(char *path, const char *name)
+struct search {
+	bool reads_all;     /* --all */
+	bool skips_durable; /* in some subtree */
+	int hidden; /* NOT_ALLOWED, after a message, if part of the subtree cannot be listed */
+	struct path_set locks;
+};
+
+static void add_prefix(struct path_set *set, const char *path, size_t len)
 {
-	bool has_it = strcmp(strrchr(path, '/') + 1, name) == 0;
-	if (has_it)
-		path_up(path);
-	return has_it;
+	AUTO(rt_freep) char *prefix = len > 0 ? rt_text_of(path, len) : NULL;
+	if (prefix != NULL)
+		path_set_add(set, prefix);
 }
 
-/* Cuts the path down to the semaphore's if it is the lock at which a semaphore's waiters would queue. */
-static bool cut_gate(char *path)
+/* Adds the paths that may be locks, given this node. A lock_view decides, so the gate of a possible lease is taken for
+ * granted where the walk may not come to it. */
+static void add_locks(
+	struct app *a, const char *top, const struct walk_node *n, struct path_set *locks)
 {
-	size_t len = strlen(path), suffix_len = strlen(RC_KAZOO_GATE);
-	if (len <= suffix_len || strcmp(path + len - suffix_len, RC_KAZOO_GATE) != 0)
-		return cut_name(path, RC_GATE);
-	path[len - suffix_len] = '\0';
-	return true;
-}
-
-/* A walk meets a semaphore's holders before its waiters. */
-static void add_lock(struct path_set *locks, struct path_set *semaphores, const struct walk_node *n)
-{
-	AUTO(rt_freep) char *path = rt_strdup(n->path);
-	if (n->class != NODE_LOCKED)
-		path_up(path);
-	if (rc_is_kazoos_lease(n->name) ||
-		(rc_place_of(n->name).mark == RC_LEASE && cut_name(path, RC_LEASES)))
-		path_set_add(semaphores, path);
-	AUTO(rt_freep) char *above = rt_strdup(path);
-	if (!cut_gate(above) || !path_set_has(semaphores, above))
-		path_set_add(locks, path);
+	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
+	node.has_gate = node.owner != 0 || path_parent(rt_slice_str(n->path)).len == strlen(top);
+	size_t len = live_node_lock_len(&node, live_node_exact_class(&node, LEASE_MISSING), top);
+	AUTO(rt_freep) char *lock = len > 0 ? rt_text_of(n->path, len) : NULL;
+	if (lock != NULL)
+		path_set_add(locks, lock);
+	if (node.root.path.len == 0)
+		add_prefix(locks, n->path, live_gate_semaphore_len(lock ?: n->path, top));
 }
 
 /* Keys that contend for a lock if the leases that they name are their own. */
@@ -86,66 +84,51 @@ static int settle_candidates(struct app *a, struct candidates *keys, struct path
 	return r;
 }
 
-/* Sets *ret_hidden to NOT_ALLOWED, after a message, if part of the subtree cannot be listed. */
-static int find_locks(struct app *a, const char *top, struct path_list *ret, int *ret_hidden)
+static int find_locks(struct app *a, const char *top, struct search *s)
 {
-	struct path_set locks, semaphores;
-	rt_set_init(&locks.set);
-	rt_set_init(&semaphores.set);
-	struct walk *w;
+	AUTO(walk_freep)
+	struct walk *w = s->reads_all ? walk_new(a, &a->main, top, 0, WALK_ALL_DEPTHS) : NULL;
 	const struct walk_node *n;
 	struct candidates keys = { .count = 0 };
-	int r = walk_new_owned(a, top, &w);
+	int r = w != NULL ? OK : walk_new_owned(a, top, &w);
+	s->skips_durable |= r == OK && walk_skips_durable(w);
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
 		struct ask *lease = node_class_begin(a, n);
 		if (lease != NULL) {
 			keys.all[keys.count].path = rt_strdup(n->path);
 			keys.all[keys.count].stat = *n->stat;
 			keys.all[keys.count++].lease = lease;
-			r = keys.count == CENSUS_WINDOW ? settle_candidates(a, &keys, &locks, r)
+			r = keys.count == CENSUS_WINDOW ? settle_candidates(a, &keys, &s->locks, r)
 							: r;
 			continue;
 		}
 
-		enum node_class class;
-		r = node_class_wait(a, n, NULL, &class);
-		if (class == NODE_LOCKED)
+		if (n->class == NODE_LOCKED)
 			key_lock_prefetch(a, n->path, n->stat);
 		if (keyspaces_are_hidden(&a->main) && names_a_key(n->path) &&
-			n->stat->ephemeral_owner != 0)
-			*ret_hidden = app_fail(a, NOT_ALLOWED,
+			n->stat->ephemeral_owner != 0) {
+			s->hidden = app_fail(a, NOT_ALLOWED,
 				"%s may be part of a lock; to tell, this needs to read " KEYSPACES_PATH,
 				n->path);
-		else if (node_is_of_lock(class) ||
-			 (rc_may_be_persistent(n->name) && keyspace_of(&a->main, n->path) == NULL))
-			add_lock(&locks, &semaphores, n);
-		else if (n->class != NODE_OWN && tree_whole(a, n) != OK)
-			*ret_hidden = NOT_ALLOWED;
+			continue;
+		}
+		add_locks(a, top, n, &s->locks);
+		if (n->class != NODE_OWN && !node_is_of_lock(n->class) && tree_whole(a, n) != OK)
+			s->hidden = NOT_ALLOWED;
 	}
-	r = settle_candidates(a, &keys, &locks, r);
-	walk_free(w);
-	path_set_clear(&semaphores);
-	*ret = path_set_take(&locks);
-	return r;
+	return settle_candidates(a, &keys, &s->locks, r);
 }
 
 /* A team is shown its own part of the subtree. */
 static int find_visible_locks(
-	struct app *a, const char *top, struct path_list *ret, int *ret_hidden)
+	struct app *a, const char *top, struct search *s, struct path_list *ret)
 {
 	AUTO(path_list_done) struct path_list own = subtrees_below(a, top);
-	if (own.count == 0)
-		return find_locks(a, top, ret, ret_hidden);
-	struct path_set all;
-	rt_set_init(&all.set);
-	int r = OK;
-	for (size_t i = 0; r == OK && i < own.count; i++) {
-		AUTO(path_list_done) struct path_list some = { 0 };
-		r = find_locks(a, own.paths[i], &some, ret_hidden);
-		for (size_t k = 0; k < some.count; k++)
-			path_set_add(&all, some.paths[k]);
-	}
-	*ret = path_set_take(&all);
+	rt_set_init(&s->locks.set);
+	int r = own.count == 0 ? find_locks(a, top, s) : OK;
+	for (size_t i = 0; r == OK && i < own.count; i++)
+		r = find_locks(a, own.paths[i], s);
+	*ret = path_set_take(&s->locks);
 	return r;
 }
 
@@ -173,6 +156,8 @@ static int sum_up_queue(
 		ret->owner = first->session;
 		(void)snprintf(ret->id, sizeof ret->id, "%s", contender_name(first->id));
 	}
+	for (size_t i = 0; i < view->who.count; i++)
+		ret->has_leases |= rc_listed_place(view->who.holders[i].node).mark == RC_LEASE;
 	lock_view_done(view);
 	return r;
 }
@@ -225,24 +210,25 @@ void census_reader_done(struct census_reader *x)
 
 /* ---- The command ---- */
 
+struct row {
+	const char *path;
+	struct lock_summary lock;
+	bool has_keys;
+	int64_t began_ms; /* 0 if unknown */
+	char name[sizeof((struct lock_summary *)0)->id];
+};
+
 /* A very long path overflows its column, rather than widen every line. */
-static size_t path_column_width(const struct path_list *locks)
+static size_t path_column_width(const struct row *rows, size_t count)
 {
 	enum { WIDTH_MAX = 80 };
 	size_t widest = strlen("PATH");
-	for (size_t i = 0; i < locks->count; i++) {
-		size_t width = out_width(locks->paths[i]);
+	for (size_t i = 0; i < count; i++) {
+		size_t width = out_width(rows[i].path);
 		widest = width > widest && width <= WIDTH_MAX ? width : widest;
 	}
 	return widest;
 }
-
-struct row {
-	const char *path;
-	struct lock_summary lock;
-	int64_t began_ms; /* 0 if unknown */
-	char name[sizeof((struct lock_summary *)0)->id];
-};
 
 static struct tenure tenure_of(const struct lock_summary *s)
 {
@@ -286,6 +272,10 @@ static void show(struct out *o, const struct row *row, size_t width, const char 
 		js_put_str(o, "id", is_held ? s->id : NULL);
 		js_put_str(o, "since", is_held ? since : NULL);
 		tenure_json(o, is_held ? row->began_ms : 0);
+		if (row->has_keys)
+			js_put_str(o, "session", NULL);
+		else
+			lock_owner_json(o, s->owner);
 		lock_guess_json(o, s->guess);
 		js_close(o, '}');
 		js_end(o);
@@ -297,6 +287,10 @@ static void show(struct out *o, const struct row *row, size_t width, const char 
 		out_char(o, ' ');
 	out_str(o, "\t  ");
 	out_name(o, is_held ? row->name : "");
+	if (!row->has_keys && s->id[0] != 0)
+		lock_owner_show(o, s->owner);
+	if (!row->has_keys && s->owner == 0)
+		out_in(o, DIM, "  (no session owns it; see `holders`)");
 	if (is_held && shows_tenures && row->began_ms == 0)
 		out_in(o, DIM, "  (joined then, and may have waited)");
 	if (s->guess != LOCK_CERTAIN)
@@ -322,41 +316,78 @@ static void show_all(struct app *a, const struct row *rows, size_t count, size_t
 	layout_table_end(&a->out, &table, "l1 r0 r0 l2 l0 l0", true);
 }
 
-int census_run(struct app *a, const struct call *c)
+/* Whether the row is of a lock that is in use. The gate of a semaphore that has leases is part of that, which precedes
+ * it. Without leases it may be a lock of its own. */
+static bool is_lock(const struct row *row, struct path_set *semaphores)
 {
-	AUTO(path_list_done) struct path_list locks = { 0 };
-	struct census_reader reader = { .locks = &locks };
-	int hidden = OK;
-	int r = keyspaces_load(a, &a->main)
-			?: find_visible_locks(a, call_arg(c, 0, "/"), &locks, &hidden);
-	struct row *rows = rt_calloc(locks.count + 1, sizeof *rows);
+	if (row->has_keys)
+		return row->lock.holders + row->lock.waiters > 0;
+	if (row->lock.has_leases)
+		path_set_add(semaphores, row->path);
+	AUTO(rt_freep) char *semaphore = rt_text_of(row->path, lock_semaphore_len(row->path));
+	return row->lock.holders > 0 && !path_set_has(semaphores, semaphore);
+}
+
+/* Fills `rows`, which has space for all the paths. Sets *ret_count in any case. */
+static int read_rows(struct app *a, const struct path_list *locks, struct search *s,
+	struct row *rows, size_t *ret_count)
+{
+	struct census_reader reader = { .locks = locks };
+	struct path_set semaphores;
+	rt_set_init(&semaphores.set);
 	size_t count = 0;
-	for (size_t i = 0; r == OK && i < locks.count; i++) {
+	int r = OK;
+	for (size_t i = 0; r == OK && i < locks->count; i++) {
 		struct row *row = &rows[count];
-		*row = (struct row){ .path = locks.paths[i] };
+		*row = (struct row){ .path = locks->paths[i],
+			.has_keys = keyspace_of(&a->main, locks->paths[i]) != NULL };
 		r = census_next(a, &reader, &row->lock);
-		if (r == OK && row->lock.holders + row->lock.waiters > 0) {
+		if (r == OK && is_lock(row, &semaphores)) {
 			count++;
 			continue;
 		}
 		rt_free(row->lock.node);
 		if (r == NOT_ALLOWED) {
-			hidden = r;
+			s->hidden = r;
 			r = OK;
 		}
 	}
+	path_set_clear(&semaphores);
+	census_reader_done(&reader);
 	history_prefetch_done(a);
+	*ret_count = count;
+	return r;
+}
+
+static int list_rows(struct app *a, const struct search *s, struct row *rows, size_t count, int r)
+{
 	for (size_t i = 0; r == OK && i < count; i += CENSUS_WINDOW) {
 		ask_history(a, rows + i, count - i < CENSUS_WINDOW ? count - i : CENSUS_WINDOW);
 		r = app_interrupted() ? app_stopped(a, INTERRUPTED) : OK;
 	}
-	show_all(a, rows, count, path_column_width(&locks));
-	if (r == OK && hidden == OK && count == 0 && !a->out.json)
-		out_str(&a->out, "no locks\n");
+	show_all(a, rows, count, path_column_width(rows, count));
+	if (r == OK && s->hidden == OK && count == 0 && !a->out.json)
+		out_str(&a->out, s->skips_durable ? "no locks that a session holds or waits for\n"
+						  : "no locks\n");
+	if (r == OK && s->skips_durable)
+		app_note(a,
+			"in so large a subtree, locks whose nodes are all persistent are found only with --all");
+	return r;
+}
+
+int census_run(struct app *a, const struct call *c)
+{
+	AUTO(path_list_done) struct path_list locks = { 0 };
+	struct search s = { .reads_all = call_has(c, 'a') };
+	int r = keyspaces_load(a, &a->main)
+			?: find_visible_locks(a, call_arg(c, 0, "/"), &s, &locks);
+	struct row *rows = rt_calloc(locks.count + 1, sizeof *rows);
+	size_t count = 0;
+	r = r ?: read_rows(a, &locks, &s, rows, &count);
+	r = list_rows(a, &s, rows, count, r);
 	for (size_t i = 0; i < count; i++)
 		rt_free(rows[i].lock.node);
 	rt_free(rows);
-	census_reader_done(&reader);
 	history_prefetch_done(a);
-	return r != OK ? r : hidden;
+	return r ?: s.hidden;
 }

@@ -62,17 +62,25 @@ static struct pando_grant *make_leader(
 	return pando_leader_new(a->main.client, c->args[0], options);
 }
 
-static void show_leader(struct app *a, const pando_holder *leader)
+static enum lock_guess guess_of_leader(const char *path, const pando_holder *leader)
+{
+	if (leader == NULL)
+		return LOCK_CERTAIN;
+	if (strcmp(leader->node, path) == 0)
+		return lock_guess_of_node(path, true, false);
+	return lock_classify_listed(leader->node, leader->session != 0);
+}
+
+static void show_leader(struct app *a, const pando_holder *leader, enum lock_guess guess)
 {
 	struct out *o = &a->out;
 	const char *id = leader != NULL ? leader->id : NULL;
 	int64_t fence = leader != NULL ? leader->fence : 0;
-	struct lock_kinds kinds = { 0 };
-	if (leader != NULL && leader->node != NULL)
-		lock_kinds_add(&kinds, rc_contender_of(leader->node, -1), 1);
-	enum lock_guess guess = lock_guess_of_queue(&kinds);
+	bool has_node = leader != NULL && leader->node != NULL;
 	if (guess != LOCK_CERTAIN && !o->json)
 		app_warn(a, "%s", lock_guess_text(guess));
+	if (has_node && leader->session == 0 && !o->json)
+		app_warn(a, "%s: " LOCK_UNOWNED_TEXT, leader->node);
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "leader", id);
@@ -80,6 +88,8 @@ static void show_leader(struct app *a, const pando_holder *leader)
 			js_put_i64(o, "fence", fence);
 		else
 			js_put_str(o, "fence", NULL);
+		if (has_node)
+			lock_owner_json(o, leader->session);
 		lock_guess_json(o, guess);
 		js_close(o, '}');
 	} else if (id != NULL) {
@@ -94,30 +104,51 @@ static void show_leader(struct app *a, const pando_holder *leader)
 
 struct listening {
 	struct app *app;
+	const char *path;
 	int result;
+	bool is_vacant;
 };
 
 static void on_leader(struct pando_observer *o, int result, const pando_holder *leader, void *arg)
 {
 	struct listening *l = arg;
 	l->result = result;
+	l->is_vacant = result == PANDO_OK && leader == NULL;
 	if (result == PANDO_OK)
-		show_leader(l->app, leader);
+		show_leader(l->app, leader, guess_of_leader(l->path, leader));
+}
+
+/* A semaphore has no leader, but its holders keep one from being elected. */
+static int warn_of_semaphore(struct app *a, const char *path)
+{
+	struct lock_view view;
+	lock_view_begin(a, path, &view);
+	view.listing->quiet = true;
+	int r = ask_wait(a, view.listing, PANDO_OK, path);
+	if (r == OK && view.queue->held > 0 &&
+		rc_listed_place(view.queue->holders[0].node).mark == RC_LEASE)
+		app_warn(a, "%s is a semaphore that is in use; see `holders %s`", path, path);
+	lock_view_done(&view);
+	return app_optional(a, r);
 }
 
 /* A line for each leader, as they come and go. */
 static int listen(struct app *a, const struct call *c)
 {
-	struct listening l = { .app = a };
+	struct listening l = { .app = a, .path = c->args[0] };
 	struct pando_observer *o = pando_observer_new(a->main.client, c->args[0], on_leader, &l);
 	if (o == NULL)
 		l.result = pando_last_error();
 	int r = OK;
-	while (r == OK && l.result == PANDO_OK)
-		r = app_turn(a, -1, -1);
+	for (bool has_looked = false; r == OK && l.result == PANDO_OK;) {
+		if (l.is_vacant && !has_looked) {
+			has_looked = true;
+			r = warn_of_semaphore(a, l.path);
+		} else if ((r = app_turn(a, -1, -1)) != OK && r != INTERRUPTED) {
+			app_stopped(a, r);
+		}
+	}
 	pando_observer_free(o);
-	if (r != OK && r != INTERRUPTED)
-		app_stopped(a, r);
 	return r != OK ? r : app_refused(a, l.result, c->args[0]);
 }
 
@@ -162,7 +193,8 @@ static int listen_to_keys(struct app *a, const char *path)
 		is_stale = false;
 		r = read_key_leader(a, &s, watches, &is_stale, &now);
 		if (r == OK && (now.fence != shown.fence || strcmp(now.id, shown.id) != 0))
-			show_leader(a, now.holders > 0 ? &(pando_holder){ .id = now.id, .fence = now.fence } : NULL);
+			show_leader(a, now.holders > 0 ? &(pando_holder){ .id = now.id, .fence = now.fence } : NULL,
+				LOCK_CERTAIN);
 		shown = now;
 		rt_free(now.node);
 		while (r == OK && !is_stale)
@@ -228,6 +260,10 @@ static const struct opt semaphore_opts[] = {
 	HOLD_OPTS,
 	{ 0 },
 };
+static const struct opt locks_opts[] = {
+	{ 'a', "all", NULL, "search every node, also in a large subtree" },
+	{ 0 },
+};
 static const struct opt holders_opts[] = {
 	{ 'm', "metrics", NULL, "print the holders and last runs of several paths for Prometheus" },
 	{ 0 },
@@ -250,7 +286,8 @@ static const struct cmd cmds[] = {
 	{ "semaphore", "PATH N -- COMMAND...", "run a command while holding one of N leases",
 		semaphore_opts, semaphore, CMD_HOLDS | CMD_WRITES,
 		.example = "pando semaphore /demo/pool 2 -- true" },
-	{ "locks", "[PATH]", "list the locks, elections and semaphores of all protocols", NULL, census_run,
+	{ "locks", "[PATH]", "list the locks, elections and semaphores of all protocols", locks_opts,
+		census_run,
 		CMD_HERE | CMD_SUBTREE | CMD_READS,
 		.example = "pando locks /demo" },
 	{ "holders", "PATH...", "list the holders and waiters of a lock, election or semaphore",

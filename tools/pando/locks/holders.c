@@ -60,6 +60,19 @@ static void explain(struct app *a, const char *path, const struct lock_view *vie
 		app_warn(a, "%s: nobody holds it; `locks` lists all locks", path);
 }
 
+static void warn_of_unowned(struct app *a, const struct pando_holders *who)
+{
+	const char *first = NULL;
+	size_t count = 0;
+	for (size_t i = 0; i < who->count; i++)
+		if (who->holders[i].session == 0 && count++ == 0)
+			first = who->holders[i].node;
+	if (count > 0 && !a->out.json)
+		app_warn(a, "%s: " LOCK_UNOWNED_TEXT, first);
+	if (count > 1 && !a->out.json)
+		app_warn(a, "the same goes for %zu more; `-o json` marks them", count - 1);
+}
+
 /* ---- Listing ---- */
 
 /* Each question reads the history of the whole queue, which thousands of readers would make quadratic. */
@@ -88,6 +101,7 @@ static void show_holder(
 		js_put_str(o, "since", since);
 		tenure_json(o, began_ms);
 		js_put_str(o, "node", h->node);
+		lock_owner_json(o, h->session);
 		if (slot >= 0)
 			js_put_i64(o, "slot", slot);
 		lock_guess_json(o, guess);
@@ -102,6 +116,8 @@ static void show_holder(
 	out_name(o, h->id[0] != 0 ? contender_name(h->id) : name);
 	if (slot >= 0)
 		out_fmt(o, "  slot %d", slot);
+	if (h->id[0] != 0)
+		lock_owner_show(o, h->session);
 	out_fmt(o, "  %s\n", h->node);
 	layout_wrap(o, 2);
 }
@@ -140,6 +156,7 @@ int holders_run(struct app *a, const struct call *c)
 	} else if (r == OK) {
 		show_queue(a, &view);
 		explain(a, path, &view);
+		warn_of_unowned(a, &view.who);
 	}
 	lock_view_done(&view);
 	return r;
@@ -197,8 +214,12 @@ static int await_release(struct app *a, const char *node, int64_t deadline_ms)
 	}
 }
 
-static int report_revocation(struct app *a, const char *node, int result, int64_t deadline_ms)
+static int report_revocation(
+	struct app *a, const struct pando_holder *h, int result, int64_t deadline_ms)
 {
+	const char *node = h->node;
+	if (h->session == 0 && !is_revocable(node))
+		return app_fail(a, FAILED, "%s cannot be revoked: " LOCK_UNOWNED_TEXT, node);
 	if (!is_revocable(node))
 		return app_fail(a, FAILED,
 			"%s belongs to a recipe that cannot be revoked; stop its program instead",
@@ -243,7 +264,7 @@ static int revoke_all(struct app *a, const struct pando_holders *who)
 		left -= sem_wait(&ended) == 0;
 	r = app_interrupted() ? INTERRUPTED : OK;
 	for (size_t i = 0; i < who->held; i++)
-		r = report_revocation(a, who->holders[i].node, all[i].result, deadline_ms) ?: r;
+		r = report_revocation(a, &who->holders[i], all[i].result, deadline_ms) ?: r;
 	sem_destroy(&ended);
 	rt_free(all);
 	pando_close(t);

@@ -2,6 +2,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/ask_auto.h"
+#include "tools/pando/lib/history/change.h"
 
 struct reading {
 	struct ask *ask;
@@ -40,7 +41,10 @@ static int read_queue(struct app *a, const char *path, struct lock_view *view)
 	struct lock_kinds kinds = { 0 };
 	for (size_t i = 0; i < view->who.count; i++)
 		lock_kinds_add(&kinds, rc_listed_place(view->who.holders[i].node), 1);
-	view->guess = lock_guess_of_queue(&kinds);
+	if (view->who.count > 0)
+		view->guess =
+			lock_guess_of_queue(&kinds, lock_classify_listed(view->who.holders[0].node,
+							    view->who.holders[0].session != 0));
 	return r;
 }
 
@@ -104,6 +108,22 @@ void lock_view_done(struct lock_view *view)
 	pando_holders_free(view->queue);
 	ask_free(view->listing);
 	ask_free(view->node);
+}
+
+void lock_owner_json(struct out *o, int64_t session)
+{
+	session_json(o, "session", session);
+	if (session == 0)
+		js_put_str(o, "unowned", LOCK_UNOWNED_TEXT);
+}
+
+void lock_owner_show(struct out *o, int64_t session)
+{
+	if (session == 0 || !o->terminal)
+		return;
+	out_colour(o, DIM);
+	out_fmt(o, "  session 0x%llx", (unsigned long long)session);
+	out_colour(o, PLAIN);
 }
 
 void lock_guess_json(struct out *o, enum lock_guess guess)

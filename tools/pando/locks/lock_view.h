@@ -27,6 +27,10 @@ void lock_view_begin(struct app *a, const char *path, struct lock_view *ret);
 [[nodiscard]] int lock_view_wait(struct app *a, const char *path, struct lock_view *view);
 void lock_view_done(struct lock_view *view);
 
+/* Adds the key "session" of a contender to a JSON object, and "unowned" if that is 0. */
+void lock_owner_json(struct out *o, int64_t session);
+/* Prints a session, but only on a terminal, since scripts count the fields of a line. */
+void lock_owner_show(struct out *o, int64_t session);
 /* Adds the key "guess" to a JSON object, unless there is none. */
 void lock_guess_json(struct out *o, enum lock_guess guess);
 

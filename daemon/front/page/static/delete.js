@@ -6,15 +6,16 @@ import { commandLine, plural, unmasked } from './format.js';
 import { isWithin, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
 
-/** {lock, warning, isClear, undoBytes}. It is clear if all nodes were checked, and none is part of a lock. */
+/** {lock, warning, isClear, undoBytes}. It is clear if all nodes were checked, and none may be part of a lock. */
 async function useOf(path) {
   const use = await getNode(path, { use: true });
-  const lock = use.owned.find(each => each.lock), live = use.owned.find(each => each.owner === 'session');
+  const locks = [...use.owned, ...use.unowned].filter(each => each.lock), lock = locks.find(each => !each.guess);
+  const live = use.owned.find(each => each.owner === 'session');
   const isWhole = !use.more && !use.hidden;
   const warning = lock ? `${unmasked(lock.path)} is part of a lock in use. Deleting it can give the lock two holders.`
     : live ? `Live sessions own nodes here, such as ${unmasked(live.path)}. No undo takes back how they react.`
       : !isWhole && 'Not all nodes here were checked for locks and live sessions.';
-  return { lock, warning, isClear: isWhole && !lock, undoBytes: use.undoBytes ?? Infinity };
+  return { lock, warning, isClear: isWhole && locks.length === 0, undoBytes: use.undoBytes ?? Infinity };
 }
 
 /** The nodes of a subtree, parents first. Each takes a condition, and the top two, which limits their number. */

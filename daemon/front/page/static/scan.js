@@ -5,6 +5,7 @@ import { childOf, lineage } from './paths.js';
 const SUBTREES_MAX = 50;
 const PAGE_NODES = 5000;
 const PAGES_MAX = 4;
+const REST_FACTOR = 20;
 const LAST_NAME = '\uffef'; // the highest character that a name can have
 
 /** A function that calls `scan` with its argument, unless it has done so within the period. */
@@ -13,6 +14,18 @@ export function cached(periodMs, scan) {
   return async root => {
     if (last?.root !== root || performance.now() > last.at + periodMs) {
       last = { root, found: await scan(root), at: performance.now() };
+    }
+    return last.found;
+  };
+}
+
+/** The same, with a period that grows with the time that the last scan took. */
+export function thrifty(scan) {
+  let last;
+  return async root => {
+    const began = performance.now();
+    if (last?.root !== root || began > last.until) {
+      last = { root, found: await scan(root), until: began + REST_FACTOR * (performance.now() - began) };
     }
     return last.found;
   };

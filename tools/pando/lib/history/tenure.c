@@ -6,6 +6,7 @@
 #include "common/text/path.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/history/history_query.h"
 
 enum { CHANGES_MAX = 10000, FIRST_PAGE = 4 };
@@ -118,7 +119,10 @@ void tenure_name(struct app *a, struct tenure t, char *ret_text, size_t size)
 	bool has_address = has_history(a) && history_next(a, &scan, &change) == OK &&
 			   change != NULL && change->address != NULL;
 	app_forget(a);
-	(void)snprintf(ret_text, size, "session 0x%llx%s%s", (unsigned long long)t.owner,
-		has_address ? " from " : "", has_address ? change->address : "");
+	AUTO(rt_freep)
+	char *owner = t.owner != 0 ? rt_format("session 0x%llx", (unsigned long long)t.owner)
+				   : rt_strdup("no session");
+	(void)snprintf(ret_text, size, "%s%s%s", owner, has_address ? " from " : "",
+		has_address ? change->address : "");
 	history_scan_done(&scan);
 }

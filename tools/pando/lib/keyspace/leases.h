@@ -47,6 +47,7 @@ struct lock_summary {
 	int64_t czxid, owner;
 
 	enum lock_guess guess;
+	bool has_leases; /* of a semaphore of ZooKeeper's kind */
 };
 
 /* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */

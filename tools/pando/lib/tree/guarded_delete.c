@@ -47,6 +47,7 @@ int subtree_collect(struct app *a, const char *path, bool may_miss, bool spares_
 	struct subtree_nodes *ret)
 {
 	AUTO(walk_freep) struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
+	AUTO(lease_list_done) struct lease_list leases = { 0 };
 	const struct walk_node *n;
 	int r;
 	if (may_miss)
@@ -55,7 +56,7 @@ int subtree_collect(struct app *a, const char *path, bool may_miss, bool spares_
 	/* A node that hides its Stat may be a leaf, which can be deleted. If not, the server refuses. */
 	while ((r = walk_next(w, &n)) == OK && n != NULL &&
 		(!walk_has_stat(n->stat) || (r = tree_whole(a, n)) == OK) &&
-		(!spares_locks || (r = write_spare_lock(a, path, n)) == OK)) {
+		(!spares_locks || (r = write_spare_lock(a, path, n, &leases)) == OK)) {
 		rt_buf_put(&ret->paths, n->path, n->path_len + 1);
 		RT_MAKE_ROOM(ret->owners, ret->count, ret->cap, 64);
 		ret->owners[ret->count++] = spares_locks ? owner_to_keep(a, n) : PUT_ANY_OWNER;

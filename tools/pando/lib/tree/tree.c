@@ -10,8 +10,10 @@
 
 struct live_node tree_live_node(const struct link *l, const char *path, const struct pando_stat *stat)
 {
-	return (struct live_node){ path, stat->ephemeral_owner, keyspace_root_of(l, path),
-		keyspaces_are_hidden(l) };
+	return (struct live_node){ .path = path,
+		.owner = stat->ephemeral_owner,
+		.root = keyspace_root_of(l, path),
+		.is_root_hidden = keyspaces_are_hidden(l) };
 }
 
 enum node_class tree_class(const struct link *l, const char *path, const struct pando_stat *stat)

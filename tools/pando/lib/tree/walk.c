@@ -87,6 +87,7 @@ struct walk {
 	unsigned what;
 	unsigned deepest; /* nothing below this depth */
 	bool may_miss;
+	bool skips_durable;
 	bool freed;     /* walk_free was called: the last answer takes the rest away */
 	int error;      /* a request was not accepted: nothing more is asked */
 	struct dir *at; /* where walk_next is */
@@ -661,7 +662,7 @@ static struct walk *walk_of_owned(struct app *a, const char *path, const struct 
 			names[count++] = spaces->all[i].root + 1;
 
 	struct walk *w = rt_calloc(1, sizeof *w);
-	*w = (struct walk){ .app = a, .link = &a->main, .deepest = WALK_ALL_DEPTHS };
+	*w = (struct walk){ .app = a, .link = &a->main, .deepest = WALK_ALL_DEPTHS, .skips_durable = true };
 	if (count > 0) {
 		w->at = dir_new(rt_strdup(""), 1, names, count);
 		qsort(w->at->entries, count, sizeof w->at->entries[0], by_path);
@@ -706,6 +707,8 @@ int walk_new_owned(struct app *a, const char *path, struct walk **ret)
 	ask_free(owned);
 	return r;
 }
+
+bool walk_skips_durable(const struct walk *w) { return w->skips_durable; }
 
 void walk_may_miss(struct walk *w) { w->may_miss = true; }
 

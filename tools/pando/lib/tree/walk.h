@@ -51,6 +51,8 @@ struct walk *walk_new(
  * subtree it leaves out most others, if the server can say where those are. `depth` and `last` are then unreliable.
  * Call keyspaces_load first. OK, or the status of app_error; *ret is for walk_free in any case. */
 int walk_new_owned(struct app *a, const char *path, struct walk **ret);
+/* Whether that has left them out. */
+bool walk_skips_durable(const struct walk *w);
 
 /* Waits for the next node, which lives until the next call; *ret is NULL at the end. OK, or a status after a
  * message: the walk is over then. That path does not exist is NO_NODE, unless walk_may_miss was called. */

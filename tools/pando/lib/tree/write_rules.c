@@ -1,8 +1,8 @@
 #include "tools/pando/lib/tree/write_rules.h"
 
 #include "common/history/past.h"
-#include "common/locks/rc_places.h"
 #include "common/policy/acl_list.h"
+#include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
@@ -24,6 +24,7 @@ struct holders {
 	int64_t owner;
 	size_t owned_count;
 	size_t seen; /* nodes; 0 if the walk has failed */
+	struct lease_list *leases;
 };
 
 struct ask *node_class_begin(struct app *a, const struct walk_node *n)
@@ -54,6 +55,49 @@ int node_class_wait(
 	return r;
 }
 
+void lease_list_done(struct lease_list *list) { path_list_done(&list->first); }
+
+/* Sets *ret to whether the gate of the semaphore that would have this lease exists. */
+static int find_gate(struct app *a, const char *lease, bool *ret)
+{
+	AUTO(rt_freep)
+	char *gate = rt_format("%.*s" RC_KAZOO_GATE, (int)lock_path_len(lease), lease);
+	int result = PANDO_NO_NODE;
+	int r = tree_stat(a, &a->main, gate, &result, NULL);
+	*ret = result == PANDO_OK;
+	return r;
+}
+
+/* Notes a node that needs a gate to be a lease. Only at the top does that take a request: further down, the walk will
+ * come to the gate by itself. */
+static int note_lease(struct app *a, struct live_node *node, const struct holders *h)
+{
+	struct path_list *first = &h->leases->first;
+	struct rt_slice dir = path_parent(rt_slice_str(node->path));
+	if (dir.len <= strlen(h->top)) {
+		bool has_asked = h->leases->has_asked;
+		h->leases->has_asked = true;
+		return has_asked ? OK : find_gate(a, node->path, &node->has_gate);
+	}
+	if (first->count == 0 ||
+		!rt_slice_eq(dir, path_parent(rt_slice_str(first->paths[first->count - 1])))) {
+		first->paths = rt_array_grow(first->paths, first->count, sizeof *first->paths);
+		first->paths[first->count++] = rt_strdup(node->path);
+	}
+	return OK;
+}
+
+/* If the path is the gate of a node that note_lease has kept, returns that node; else NULL. */
+static const char *lease_at_gate(const struct lease_list *list, const char *path)
+{
+	size_t len = lock_semaphore_len(path);
+	for (size_t i = list->first.count; len > 0 && path[len] == RC_KAZOO_GATE[0] && i-- > 0;)
+		if (rt_slice_eq(path_parent(rt_slice_str(list->first.paths[i])),
+			    rt_slice_of(path, len)))
+			return list->first.paths[i];
+	return NULL;
+}
+
 /* Scripts that were written for ZooKeeper change its ephemeral nodes on purpose, so only a person is asked
  * about each of them. */
 static int see_node(struct app *a, const struct walk_node *n, bool asks, struct holders *h)
@@ -61,10 +105,16 @@ static int see_node(struct app *a, const struct walk_node *n, bool asks, struct 
 	enum node_class class;
 	int r = node_class_wait(a, n, node_class_begin(a, n), &class);
 	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
+	const char *lease = lease_at_gate(h->leases, n->path);
+	if (lease != NULL)
+		node = (struct live_node){ .path = lease, .root = node.root, .has_gate = true };
+	else if (r == OK && lock_needs_gate(n->path))
+		r = note_lease(a, &node, h);
+	class = node.has_gate ? live_node_exact_class(&node, LEASE_MISSING) : class;
 	const char *objection = live_node_objection(&node, class);
 	h->seen++;
-	if (objection != NULL && (asks || live_node_guards_subtree(n->path, h->top))) {
-		h->lock = rt_strdup(n->path);
+	if (objection != NULL && (asks || live_node_guards_subtree(&node, h->top))) {
+		h->lock = rt_strdup(node.path);
 		h->lock_class = objection;
 	} else if (asks && class == NODE_EPHEMERAL &&
 		   n->stat->ephemeral_owner != pando_session_id(a->main.client) &&
@@ -80,12 +130,15 @@ static int find_holders(
 	struct app *a, const char *path, unsigned depth, bool asks, struct holders *h)
 {
 	struct walk *w = walk_new(a, &a->main, path, 0, depth);
+	AUTO(lease_list_done) struct lease_list leases = { 0 };
 	h->top = path;
+	h->leases = &leases;
 	const struct walk_node *n;
 	int r = OK;
 	while (r == OK && h->lock == NULL && (r = walk_next(w, &n)) == OK && n != NULL)
 		r = see_node(a, n, asks, h);
 	h->seen = r == OK ? h->seen : 0;
+	h->leases = NULL;
 	walk_free(w);
 	return app_optional(a, r);
 }
@@ -156,9 +209,10 @@ int write_check_holders(
 	return r;
 }
 
-int write_spare_lock(struct app *a, const char *top, const struct walk_node *n)
+int write_spare_lock(
+	struct app *a, const char *top, const struct walk_node *n, struct lease_list *leases)
 {
-	struct holders h = { .top = top };
+	struct holders h = { .top = top, .leases = leases };
 	int r = see_node(a, n, false, &h);
 	AUTO(rt_freep)
 	char *objection = h.lock != NULL ? objection_text(&h, WRITE_DELETE_SUBTREE, false) : NULL;

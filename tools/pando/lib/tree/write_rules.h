@@ -5,6 +5,7 @@
 #ifndef PANDO_TOOL_WRITE_RULES_H
 #define PANDO_TOOL_WRITE_RULES_H
 
+#include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/transfer.h"
 #include "tools/pando/lib/tree/walk.h"
 
@@ -25,8 +26,15 @@ struct holder_check {
 /* The same, and reports the refusal: OK if the write may go ahead. ret_subtree may be NULL. */
 [[nodiscard]] int write_check_holders(
 	struct app *a, const char *path, enum write_kind write, struct subtree_check *ret_subtree);
-/* The same for one node of a subtree that is deleted node by node. It never asks. */
-[[nodiscard]] int write_spare_lock(struct app *a, const char *top, const struct walk_node *n);
+/* The nodes of a walk that may turn out to be leases of kazoo's Semaphore. Starts zeroed. */
+struct lease_list {
+	struct path_list first; /* of each directory */
+	bool has_asked;         /* for the gate of the walk's top */
+};
+void lease_list_done(struct lease_list *list);
+/* As write_check_holders for the next node of a subtree that is deleted node by node. It never asks. */
+[[nodiscard]] int write_spare_lock(
+	struct app *a, const char *top, const struct walk_node *n, struct lease_list *leases);
 /* Reports that a delete has found children, and advises -r only if they are no lock that is in use. */
 [[nodiscard]] int write_refuse_parent(struct app *a, const char *path);
 
