@@ -94,6 +94,19 @@ enum lock_guess lock_guess_of_queue(const struct lock_kinds *kinds, enum lock_gu
 	return families > 1 ? LOCK_GUESS_MIXED : LOCK_CERTAIN;
 }
 
+bool lock_is_named_by_recipe(const char *contender)
+{
+	return lock_classify_listed(contender, true) == LOCK_CERTAIN;
+}
+
+bool lock_is_timed(const char *holder, bool has_recipe)
+{
+	const char *name = name_of(holder);
+	bool leads = rc_place_of(name).family == RC_LATCH ||
+		     strstr(name, RC_ELECTION_INFIX) != NULL;
+	return has_recipe && !leads && rc_slot_of(name) < 0;
+}
+
 bool lock_child_is_unknown(const char *name)
 {
 	return strcmp(name, RC_LEASES) != 0 && strcmp(name, RC_GATE) != 0 &&

@@ -1,4 +1,4 @@
-# Prometheus rules for the metrics of `pando holders --metrics`. Copy one for each path.
+# Prometheus rules for the metrics of `pando holders --metrics` and `pando locks --metrics`. Copy one for each path.
 # They fire unless some host reports good news, so a broken collector cannot hide a failure.
 groups:
   - name: locks
@@ -15,3 +15,10 @@ groups:
         for: 2m
         annotations:
           summary: No run has succeeded for 25 hours; see `pando get /app/locks/report.last-run`.
+      - alert: LockIsStuck
+        expr: >
+          absent(pando_locks_oldest_hold_seconds{path="/app/locks"} < 600
+                 and time() - pando_locks_read_timestamp_seconds < 180)
+        for: 2m
+        annotations:
+          summary: A lock may have been held for ten minutes; see `pando locks --held-longer 10m /app/locks`.

@@ -120,7 +120,7 @@ static const struct http_route routes[] = {
 	{ .prefix = "/v1/sessions", .methods = HTTP_DELETE, .handler = api_terminate_session },
 	{ .prefix = "/v1/locks",
 		.methods = HTTP_GET | HTTP_PUT | HTTP_DELETE,
-		.handler = api_lock },
+		.handler = api_locks },
 	{ .prefix = "/v1/elections",
 		.methods = HTTP_GET | HTTP_PUT | HTTP_DELETE,
 		.handler = api_election },

@@ -375,6 +375,7 @@ int32_t api_multi_error(struct rt_reader body, size_t *ret_index);
 http_handler_fn api_get_node, api_put_node, api_delete_node;
 http_handler_fn api_post_txn, api_get_events, api_session, api_lock, api_election, api_get_config;
 http_handler_fn api_terminate_session;
+http_handler_fn api_locks; /* passes on to api_lock what is about a single one */
 http_handler_fn api_get_history, api_get_history_changes, api_get_history_session,
 	api_get_history_nodes;
 http_handler_fn api_get_history_diff, api_get_history_locks, api_get_history_events,

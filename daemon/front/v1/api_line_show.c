@@ -351,6 +351,9 @@ static bool page_is_enough(const struct show_call *show)
 	for (size_t i = 0; line->rest.more && i < line->count; i++)
 		if (line->places[i].number == RC_LAST_NUMBER)
 			return false; /* an older one may be on a later page */
+	/* Behind data that are named like contenders, there may be real ones. */
+	if (line->count > 0 && line->rest.more && !lock_is_named_by_recipe(line->places[0].name))
+		return false;
 	return line->count > 0 && !line->has_others &&
 	       (!line->rest.more || (line->rest.count >= 0 &&
 					    show->view.held + (size_t)show->limit < line->count));
@@ -513,10 +516,6 @@ void line_show(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "fence", "limit", "consistency", "index", "wait",
 		"short", NULL };
-	if (http_query(req, "tree") != NULL) {
-		api_get_locks(req, arg);
-		return;
-	}
 	struct show_call *show = show_new(arg, req, sizeof *show, known);
 	if (show == NULL)
 		return;

@@ -46,7 +46,4 @@ struct wire_get_data_response show_node_of(const struct show_call *show, size_t 
 /* The path of a place in the line, valid until the next call. */
 const char *show_path_of(struct show_call *show, size_t place);
 
-/* GET of all locks in a subtree. */
-http_handler_fn api_get_locks;
-
 #endif

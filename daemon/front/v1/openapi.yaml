@@ -647,6 +647,16 @@ paths:
           schema: {type: boolean}
           description: |
             List the locks at and below the path instead, as `pando locks` does. It goes with `short` and `consistency`.
+        - name: held-longer
+          in: query
+          schema: {$ref: "#/components/schemas/Duration"}
+          description: |
+            As `tree`, but only the locks that `pando locks --held-longer` lists. A locked key of Consul's counts from
+            its last write.
+        - name: metrics
+          in: query
+          schema: {type: boolean}
+          description: Sum up the subtree's locks for Prometheus instead, as `pando locks --metrics` does.
         - $ref: "#/components/parameters/short"
         - $ref: "#/components/parameters/fence"
         - $ref: "#/components/parameters/waiters"
@@ -662,6 +672,7 @@ paths:
             application/json:
               schema:
                 anyOf: [{$ref: "#/components/schemas/Line"}, {$ref: "#/components/schemas/Locks"}]
+            text/plain; version=0.0.4; charset=utf-8: {}
         "409": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     delete:
@@ -1298,6 +1309,7 @@ components:
               numWaiters: {type: integer}
               id: {type: string, description: Its first 200 bytes.}
               since: {type: integer, description: "When it joined the line, in milliseconds since 1970."}
+              heldSince: {type: integer, description: "With `held-longer`: when it began to hold, if that is known."}
               session: {$ref: "#/components/schemas/SessionId"}
               unowned: {$ref: "#/components/schemas/Unowned"}
               guess: {type: string, description: "Why this is only a guess, if it is."}

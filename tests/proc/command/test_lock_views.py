@@ -5,6 +5,7 @@ tests/interop/test_one_lock.py does the same with the nodes that the libraries t
 
 import itertools
 import subprocess
+import time
 
 import pytest
 
@@ -12,13 +13,16 @@ import bulk
 import command
 import httpapi
 import lock_views
-from command import Tool, expect, pando
+import pandotest
+from command import DEGRADED, Tool, expect, pando
 from lock_views import CERTAIN, GUESS, NONE, Lock, rows
+from teams import TeamServer
 from zkwire import EPHEMERAL, SEQUENTIAL
 
 CURATOR, OURS = "_c_0f8fad5b-d9cb-469f-a165-70867728950e-", "_c_0f8fad5b-d9cb-869f-a165-70867728950e-"
 HEX, OTHER_HEX = "0f8fad5bd9cb469fa16570867728950e", "7c9e6679742540de944be07fc1f90ae7"
 GATE = "-__lock__"
+NOT_ALLOWED = 7
 NUMBERS = itertools.count()
 
 # A contender's name before its number, and the verdicts on an ephemeral and on a persistent one.
@@ -172,9 +176,84 @@ def test_a_large_subtree(t, server, client):
     kazoos_semaphore(0)(client, top + "/quiet", 0)
     t.ok("no locks\n" not in expect(t, pando(server, "locks", top), 0, "--all"), "it says where it has not looked")
     t.eq(over_http("tree")["ownedOnly"], True, "the same over HTTP")
+    for text in Tool(t, server).must("locks", "--metrics", top), over_http("metrics").body.decode():
+        t.eq(gauges(text)["incomplete"], 1, "and in the metrics")
     expect(t, pando(server, "delete", "-r", top), 5, top + "/quiet/")
     kazoos_semaphore(1)(client, top + "/wanted", 0)
     t.eq([(one["path"], one["holders"]) for one in rows(t, server, "locks", top)], [(top + "/wanted", 2)], "a waiter")
     t.eq([(one["path"], one["numHolders"]) for one in over_http("tree")["locks"]], [(top + "/wanted", 2)], "over HTTP")
     t.eq([one["path"] for one in rows(t, server, "locks", "--all", top)], [top + "/quiet", top + "/wanted"], "--all")
     expect(t, pando(server, "delete", "-r", "--force", top), 0)
+
+
+def gauges(text):
+    return {line.split("{")[0].removeprefix("pando_locks_"): float(line.split()[-1])
+            for line in text.splitlines() if line[0] != "#"}
+
+
+def both_metrics(t, server, top):
+    return gauges(Tool(t, server).must("locks", "--metrics", top)), gauges(
+        server.api.get(f"/locks{top}?metrics").body.decode())
+
+
+def held_longer(t, server, top, age):
+    status, out, _ = Tool(t, server).run("-o", "json", "locks", "--held-longer", age, top)
+    paths = [one["path"] for one in server.api.get(f"/locks{top}?held-longer={age}")["locks"]]
+    t.eq((status, out.count(b"\n")), (DEGRADED if paths else 0, len(paths)), f"the command, beside {paths}")
+    return paths
+
+
+def test_leaders_and_shards_are_not_stuck(t, server, client):
+    top = new_top(client)
+    t.eq(held_longer(t, server, top + "/missing", "0"), [], "a directory that has gone with its last lock")
+    t.eq([one["held"] for one in both_metrics(t, server, top + "/missing")], [0, 0], "its metrics")
+    for name, contender in ("latch", CURATOR + "latch-"), ("members", "member-"), ("blocks", "block-"):
+        queue(contender, GUESS)(client, f"{top}/{name}", EPHEMERAL)
+    server.api.put(f"/elections{top}/http", b"ann", server.api.session())
+    queue(CURATOR + "lock-", CERTAIN)(client, top + "/mutex", EPHEMERAL)
+    kazoos_semaphore(2)(client, top + "/salt", 0)
+    client.must("create", top + "/behind")
+    for name, flags in *[("block-", 0)] * 5, ("a-lock-", EPHEMERAL):
+        client.must("create", f"{top}/behind/{name}", flags=flags | SEQUENTIAL)
+    with (subprocess.Popen([command.TOOL, "elect", top + "/leader", "--", "cat"], stdin=subprocess.PIPE,
+                           env=command.environment(server)),
+          subprocess.Popen([command.TOOL, "semaphore", "--slot", top + "/shards", "2", "--", "cat"],
+                           stdin=subprocess.PIPE, env=command.environment(server))):
+        pandotest.wait_until(lambda: all(any(one["held"] for one in rows(t, server, "holders", f"{top}/{name}"))
+                                         for name in ("leader", "shards")), "the leader and the shard")
+        t.eq(held_longer(t, server, top, "0"), [top + name for name in ("/behind", "/mutex", "/salt")], "what counts")
+        t.eq(held_longer(t, server, top, "1d"), [], "none is that old")
+        t.eq([(one["held"], one["waiters"], one["incomplete"]) for one in both_metrics(t, server, top)],
+             [(3, 8, 0)] * 2, "the metrics")
+    expect(t, pando(server, "locks", "--held-longer", "soon"), 2, "a duration")
+    expect(t, pando(server, "locks", "--held-longer", "1m", "--metrics"), 2, "cannot be combined")
+    t.eq(server.api.get("/locks?metrics&held-longer=1m").status, 400, "both over HTTP")
+
+
+def test_a_wait_is_no_hold(t, server, client):
+    top = new_top(client)
+    nodes = [client.must("create", top + "/a-lock-", flags=EPHEMERAL | SEQUENTIAL) for _ in range(3)]
+    pandotest.wait_until(lambda: all(one["longest_wait_seconds"] > 1 for one in both_metrics(t, server, top)), "a wait")
+    t.eq(held_longer(t, server, top, "1s"), [top], "the first holder")
+    before = time.time() - 0.002  # the server's times are in whole milliseconds
+    client.must("delete", nodes[0])
+    for one in both_metrics(t, server, top):
+        t.ok(one["read_timestamp_seconds"] - one["oldest_hold_seconds"] >= before, f"the hold begins there: {one}")
+        t.ok(one["longest_wait_seconds"] > 1, f"the wait goes on: {one}")
+    pandotest.wait_until(lambda: server.api.get(f"/locks{top}?held-longer=0")["locks"], "a millisecond")
+    t.ok(server.api.get(f"/locks{top}?held-longer=0")["locks"][0]["heldSince"] >= before * 1000, "heldSince")
+
+
+def test_a_team_sees_its_own(t):
+    s = TeamServer(t)
+    with s.server:
+        logins = {name: s.team(name) for name in ("shop", "other")}
+        s.run("access close", "closed")
+        for name, login in logins.items():
+            api = httpapi.Api(s.http.number, login=login)
+            api.put(f"/locks/{name}/job", b"ann", api.session())
+        t.eq([one["path"] for one in api.get("/locks?tree")["locks"]], ["/other/job"], "at the root")
+        for text in api.get("/locks?metrics").body.decode(), s.run("locks --metrics", who=login):
+            t.eq([gauges(text)[name] for name in ("held", "incomplete")], [1, 0], "the metrics")
+        t.eq([api.get("/locks/shop?tree")[key] for key in ("locks", "hidden")], [[], True], "another team's")
+        s.run("locks --held-longer 0 /shop", status=NOT_ALLOWED, who=login)

@@ -160,6 +160,9 @@ def test_held_since(t, server):
     with t.server({"history.enable": "false"}) as bare, bare.client() as c:
         build(c, "/since")
         c.must("create", "/since/a__lock__", b"ann", flags=EPHEMERAL | SEQUENTIAL)
+        # Without contention it asks the history nothing. Each question costs as much as the roles are long.
+        expect(t, pando(bare, "locks"), 0, "SINCE", "ann")
+        c.must("create", "/since/b__lock__", b"bob", flags=EPHEMERAL | SEQUENTIAL)
         expect(t, pando(bare, "locks"), 0, "JOINED", "ann")
 
 

@@ -33,7 +33,7 @@ enum status {
 	NO_SERVER = 8,    /* no server answers, or the session is gone */
 	UNKNOWN = 9,      /* a write may or may not have happened */
 	REFUSED = 10,     /* a limit: quota, size, a full disk */
-	DEGRADED = 11,    /* the servers serve, but not all of them are well */
+	DEGRADED = 11,    /* the servers serve, but not all is well */
 	NO_HISTORY = 12,  /* the history is off, does not reach back so far, or has a gap */
 	INTERRUPTED = 130 /* Ctrl-C; main turns it into 128 + N after another signal N */
 };

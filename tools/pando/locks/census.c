@@ -1,9 +1,13 @@
 #include "tools/pando/locks/census.h"
 
 #include <pando/grant.h>
+#include <stdlib.h>
+#include <time.h>
 
 #include "common/history/past.h"
+#include "common/lock_guard/lock_tally.h"
 #include "common/locks/rc_places.h"
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
@@ -16,6 +20,7 @@
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/walk_auto.h"
 #include "tools/pando/lib/tree/write_rules.h"
+#include "tools/pando/locks/hold.h"
 #include "tools/pando/locks/lock_view.h"
 
 const char *contender_name(const char *data)
@@ -27,6 +32,7 @@ const char *contender_name(const char *data)
 
 struct search {
 	bool reads_all;     /* --all */
+	bool may_miss;      /* the path need not exist */
 	bool skips_durable; /* in some subtree */
 	int hidden; /* NOT_ALLOWED, after a message, if part of the subtree cannot be listed */
 	struct path_set locks;
@@ -91,6 +97,8 @@ static int find_locks(struct app *a, const char *top, struct search *s)
 	const struct walk_node *n;
 	struct candidates keys = { .count = 0 };
 	int r = w != NULL ? OK : walk_new_owned(a, top, &w);
+	if (r == OK && s->may_miss)
+		walk_may_miss(w);
 	s->skips_durable |= r == OK && walk_skips_durable(w);
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
 		struct ask *lease = node_class_begin(a, n);
@@ -146,6 +154,7 @@ static int sum_up_queue(
 	int r = lock_view_wait(a, path, view);
 	*ret = (struct lock_summary){ .holders = view->who.held,
 		.waiters = view->who.count - view->who.held,
+		.pzxid = view->pzxid,
 		.guess = view->guess };
 	if (view->who.count > 0) {
 		const struct pando_holder *first = &view->who.holders[0];
@@ -156,8 +165,14 @@ static int sum_up_queue(
 		ret->owner = first->session;
 		(void)snprintf(ret->id, sizeof ret->id, "%s", contender_name(first->id));
 	}
-	for (size_t i = 0; i < view->who.count; i++)
+	bool has_recipe = false;
+	for (size_t i = 0; i < view->who.count; i++) {
 		ret->has_leases |= rc_listed_place(view->who.holders[i].node).mark == RC_LEASE;
+		has_recipe |= lock_is_named_by_recipe(view->who.holders[i].node);
+	}
+	ret->is_timed = ret->holders > 0 && view->guess != LOCK_GUESS_OWNER &&
+			lock_is_timed(ret->node, has_recipe);
+	ret->waiting_since_ms = ret->waiters > 0 ? view->who.holders[ret->holders].since : 0;
 	lock_view_done(view);
 	return r;
 }
@@ -232,7 +247,7 @@ static size_t path_column_width(const struct row *rows, size_t count)
 
 static struct tenure tenure_of(const struct lock_summary *s)
 {
-	return (struct tenure){ s->node, s->czxid, s->since_ms, s->owner };
+	return (struct tenure){ s->node, s->czxid, s->since_ms, s->owner, s->pzxid };
 }
 
 static void ask_history(struct app *a, struct row *rows, size_t count)
@@ -359,32 +374,112 @@ static int read_rows(struct app *a, const struct path_list *locks, struct search
 	return r;
 }
 
-static int list_rows(struct app *a, const struct search *s, struct row *rows, size_t count, int r)
+static int64_t held_since_ms(const struct row *row) { return row->began_ms ?: row->lock.since_ms; }
+
+/* Moves the rows that are timed, and held since before that time, to the front. Returns their number. */
+static size_t keep_older(struct row *rows, size_t count, int64_t before_ms)
 {
+	size_t kept = 0;
+	for (size_t i = 0; i < count; i++) {
+		const struct row row = rows[i];
+		if (row.lock.is_timed && row.lock.holders > 0 && held_since_ms(&row) < before_ms) {
+			rows[i] = rows[kept];
+			rows[kept++] = row;
+		}
+	}
+	return kept;
+}
+
+static int64_t wall_ms(void)
+{
+	struct timespec now;
+	clock_gettime(CLOCK_REALTIME, &now);
+	return ((int64_t)now.tv_sec * 1000) + (now.tv_nsec / 1000000);
+}
+
+/* `longer_ms` is that of --held-longer, or negative. `r` is the status so far, and the new one is returned. */
+static int list_rows(struct app *a, const struct search *s, struct row *rows, size_t count,
+	int64_t longer_ms, int r)
+{
+	int64_t before_ms = wall_ms() - longer_ms;
+	if (longer_ms >= 0) /* by the times of joining, which spares the history most questions */
+		count = keep_older(rows, count, before_ms);
 	for (size_t i = 0; r == OK && i < count; i += CENSUS_WINDOW) {
 		ask_history(a, rows + i, count - i < CENSUS_WINDOW ? count - i : CENSUS_WINDOW);
 		r = app_interrupted() ? app_stopped(a, INTERRUPTED) : OK;
 	}
+	if (longer_ms >= 0)
+		count = keep_older(rows, count, before_ms);
 	show_all(a, rows, count, path_column_width(rows, count));
-	if (r == OK && s->hidden == OK && count == 0 && !a->out.json)
+	if (r == OK && s->hidden == OK && count == 0 && longer_ms < 0 && !a->out.json)
 		out_str(&a->out, s->skips_durable ? "no locks that a session holds or waits for\n"
 						  : "no locks\n");
 	if (r == OK && s->skips_durable)
 		app_note(a,
 			"in so large a subtree, locks whose nodes are all persistent are found only with --all");
-	return r;
+	return r == OK && longer_ms >= 0 && count > 0 ? DEGRADED : r;
+}
+
+static int by_joining(const void *a, const void *b)
+{
+	const struct row *x = a, *y = b;
+	return (x->lock.since_ms > y->lock.since_ms) - (x->lock.since_ms < y->lock.since_ms);
+}
+
+static void print_metrics(
+	struct app *a, const char *top, const struct search *s, struct row *rows, size_t count)
+{
+	enum { WINDOW = 32 };
+	struct lock_tally tally = lock_tally_at(wall_ms());
+	tally.is_incomplete = s->skips_durable || s->hidden != OK;
+	for (const struct row *row = rows; row < rows + count; row++)
+		if (row->lock.is_timed)
+			lock_tally_add(&tally, row->lock.holders, row->lock.waiters,
+				row->lock.waiting_since_ms);
+	count = keep_older(rows, count, tally.now_ms);
+	qsort(rows, count, sizeof *rows, by_joining);
+	for (size_t i = 0; i < count && lock_tally_is_oldest(&tally, rows[i].lock.since_ms); i++) {
+		if (i % WINDOW == 0)
+			ask_history(a, rows + i, count - i < WINDOW ? count - i : WINDOW);
+		lock_tally_add_hold(&tally, held_since_ms(&rows[i]));
+	}
+	lock_tally_print(&tally, top, &a->out.buf);
+}
+
+/* Sets *ret_longer_ms if there is --held-longer. */
+static int check_options(struct app *a, const struct call *c, int64_t *ret_longer_ms)
+{
+	const char *longer = call_value(c, OPT_HELD_LONGER), *top = call_arg(c, 0, "/");
+	if (call_has(c, 'm') && (a->out.json || longer != NULL))
+		return app_fail(
+			a, USAGE, "--metrics cannot be combined with -o json or --held-longer");
+	if (call_has(c, 'm') && !utf8_valid(top, strlen(top)))
+		return app_fail(a, USAGE, "%s: a metric's label must be UTF-8", top);
+	if (longer != NULL && !duration_parse(longer, 1000, ret_longer_ms))
+		return app_fail(a, USAGE,
+			"--held-longer %s: expected a duration such as 30s or 10m", longer);
+	return OK;
 }
 
 int census_run(struct app *a, const struct call *c)
 {
+	const char *top = call_arg(c, 0, "/");
+	int64_t longer_ms = -1;
+	int r = check_options(a, c, &longer_ms);
+	if (r != OK)
+		return r;
+	/* An alert must not fire because the last lock has taken its directory with it. */
+	struct search s = { .reads_all = call_has(c, 'a'),
+		.may_miss = call_has(c, 'm') || longer_ms >= 0 };
 	AUTO(path_list_done) struct path_list locks = { 0 };
-	struct search s = { .reads_all = call_has(c, 'a') };
-	int r = keyspaces_load(a, &a->main)
-			?: find_visible_locks(a, call_arg(c, 0, "/"), &s, &locks);
+	r = keyspaces_load(a, &a->main) ?: find_visible_locks(a, top, &s, &locks);
 	struct row *rows = rt_calloc(locks.count + 1, sizeof *rows);
 	size_t count = 0;
 	r = r ?: read_rows(a, &locks, &s, rows, &count);
-	r = list_rows(a, &s, rows, count, r);
+	if (!call_has(c, 'm'))
+		r = list_rows(a, &s, rows, count, longer_ms, r);
+	else if (r == OK)
+		print_metrics(a, top, &s, rows, count);
 	for (size_t i = 0; i < count; i++)
 		rt_free(rows[i].lock.node);
 	rt_free(rows);

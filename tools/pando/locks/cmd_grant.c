@@ -262,6 +262,9 @@ static const struct opt semaphore_opts[] = {
 };
 static const struct opt locks_opts[] = {
 	{ 'a', "all", NULL, "search every node, also in a large subtree" },
+	{ OPT_HELD_LONGER, "held-longer", "TIME",
+		"list only locks held for longer, and exit with 11 if there are any" },
+	{ 'm', "metrics", NULL, "print a summary of the subtree's locks for Prometheus" },
 	{ 0 },
 };
 static const struct opt holders_opts[] = {

@@ -29,7 +29,7 @@ const char *held_since_text(struct app *a, const char *path, char ret_text[HELD_
 	lock_view_begin(a, path, &view);
 	if (arrives_in_time(a, view.listing) && view.queue != NULL && view.queue->held > 0) {
 		const struct pando_holder *h = &view.queue->holders[0];
-		const struct tenure tenure = { h->node, h->fence, h->since, h->session };
+		const struct tenure tenure = { h->node, h->fence, h->since, h->session, 0 };
 		tenure_prefetch_began(a, tenure);
 		int64_t began_ms = arrives_in_time(a, view.listing) ? tenure_began_ms(a, tenure)
 								    : 0;

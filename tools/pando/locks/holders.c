@@ -80,7 +80,7 @@ enum { TENURES_MAX = 20 };
 
 static struct tenure tenure_of(const struct pando_holder *h)
 {
-	return (struct tenure){ h->node, h->fence, h->since, h->session };
+	return (struct tenure){ h->node, h->fence, h->since, h->session, 0 };
 }
 
 static void show_holder(

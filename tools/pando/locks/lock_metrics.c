@@ -3,6 +3,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/lock_guard/lock_tally.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_auto.h"
@@ -86,13 +87,8 @@ static int read_sample(
 
 static void print_value(struct out *o, const char *name, const char *path, int64_t value)
 {
-	out_fmt(o, "%s{path=\"", name);
-	for (const char *at = path; *at != 0; at++) {
-		if (strchr("\\\"\n", *at) != NULL)
-			out_char(o, '\\');
-		out_bytes(o, *at == '\n' ? "n" : at, 1);
-	}
-	out_fmt(o, "\"} %lld\n", (long long)value);
+	lock_put_series(&o->buf, name, path);
+	out_fmt(o, "%lld\n", (long long)value);
 }
 
 int lock_metrics_run(struct app *a, const struct call *c)

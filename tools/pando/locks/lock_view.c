@@ -38,6 +38,8 @@ static int read_queue(struct app *a, const char *path, struct lock_view *view)
 	int r = ask_wait(a, view->listing, PANDO_OK, path);
 	if (view->queue != NULL)
 		view->who = *view->queue;
+	if (view->node->answered && view->node->result == PANDO_OK)
+		view->pzxid = view->node->reply->stat->pzxid;
 	struct lock_kinds kinds = { 0 };
 	for (size_t i = 0; i < view->who.count; i++)
 		lock_kinds_add(&kinds, rc_listed_place(view->who.holders[i].node), 1);

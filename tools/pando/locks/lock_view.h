@@ -11,6 +11,7 @@
 struct lock_view {
 	struct pando_holders who;
 	enum lock_guess guess;
+	int64_t pzxid; /* of the path's own node, or 0 */
 	/* The path's own node. It is set only if there is no queue, and is NULL if it is missing. */
 	const struct pando_stat *stat;
 

@@ -58,6 +58,8 @@ def test_contenders_take_turns(t, server):
         t.eq((shown["holders"], len(shown["waiters"]), shown["numWaiters"]), ([first.json], 1, 2), "the line")
         top = "/locks/" + target.split("/", 2)[2]
         t.eq([(one["id"], one["numWaiters"]) for one in api.get(top + "?tree")["locks"]], [("a", 2)], "the list")
+        t.eq(api.get(top + "?held-longer=1d")["locks"], [], "it is not stuck")
+        t.ok(b"pando_locks_held{" in api.get(top + "?metrics").body, "the metrics")
         t.eq(api.get("%s?fence=%d" % (target, shown["waiters"][0]["fence"])).code, "stale_fence", "a waiter's token")
         t.eq(api.get("%s?fence=%d" % (target, first["fence"])).status, 200, "the holder's token")
         t.eq(api.delete(target, a).status, 204, "released")

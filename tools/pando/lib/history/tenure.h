@@ -5,12 +5,8 @@
 #ifndef PANDO_TOOL_TENURE_H
 #define PANDO_TOOL_TENURE_H
 
+#include "common/history/past_began.h"
 #include "tools/pando/cli/app.h"
-
-struct tenure {
-	const char *node; /* a contender of ZooKeeper's kind, or a key of etcd's */
-	int64_t czxid, joined_ms, owner;
-};
 
 /* When it began to hold, in milliseconds since 1970, or 0 if that is not known. */
 int64_t tenure_began_ms(struct app *a, struct tenure t);

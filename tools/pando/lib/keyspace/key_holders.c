@@ -27,6 +27,7 @@ struct key_lock {
 	struct contender *all;
 	size_t count;
 	bool exists, is_queue;
+	int64_t pzxid;
 	char *semaphore; /* the data of Consul's .lock, unless a session holds that; or NULL */
 };
 
@@ -67,6 +68,7 @@ static int read_contenders(struct app *a, const char *path, struct walk *w, stru
 	lock->is_queue = lock->keyspace->dialect == PANDO_DIALECT_ETCD && !names_a_key(path);
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		lock->exists = true;
+		lock->pzxid = n->depth == 0 ? n->stat->pzxid : lock->pzxid;
 		if (n->result != PANDO_OK) { /* it could be the holder */
 			r = app_refused(a, n->result, n->path);
 			break;
@@ -141,13 +143,14 @@ int key_lock_summary(struct app *a, const char *path, struct walk *w, struct lea
 {
 	struct key_lock lock = { .keyspace = keyspace_of(&a->main, path) };
 	int r = read_contenders(a, path, w, &lock);
-	*ret = (struct lock_summary){ 0 };
+	*ret = (struct lock_summary){ .pzxid = lock.pzxid, .is_timed = true };
 	for (size_t i = 0; r == OK && i < lock.count; i++) {
 		const struct contender *c = &lock.all[i];
 		struct lease_name lease =
 			lease_name_of(a, leases, c->path, c->stat.ephemeral_owner, 0);
 		if (!holds(&lock, i, &lease)) {
-			ret->waiters++;
+			if (ret->waiters++ == 0)
+				ret->waiting_since_ms = c->stat.ctime;
 		} else if (ret->holders++ == 0) {
 			struct moment since = joined_at(a, &lock, c);
 			ret->fence = since.zxid + lock.keyspace->offset;
@@ -178,7 +181,7 @@ static void show(struct app *a, const struct key_lock *lock, size_t i, struct le
 		!held ? 0
 		: lock->is_queue
 			? tenure_began_ms(a, (struct tenure){ c->path, c->stat.czxid, c->stat.ctime,
-						     c->stat.ephemeral_owner })
+						     c->stat.ephemeral_owner, lock->pzxid })
 			: since.time_ms;
 	text_time(when, began_ms != 0 && !o->json ? began_ms : since.time_ms, o->json);
 	if (o->json) {

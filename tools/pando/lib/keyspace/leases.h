@@ -45,9 +45,12 @@ struct lock_summary {
 	/* Its node, for rt_free. NULL if it has none, or if it did not queue, so that it has held since it joined. */
 	char *node;
 	int64_t czxid, owner;
+	int64_t pzxid; /* of the lock's node, or 0 */
 
 	enum lock_guess guess;
-	bool has_leases; /* of a semaphore of ZooKeeper's kind */
+	int64_t waiting_since_ms; /* of the first waiter */
+	bool is_timed;            /* see lock_is_timed */
+	bool has_leases;          /* of a semaphore of ZooKeeper's kind */
 };
 
 /* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */
