@@ -494,7 +494,14 @@ def test_locks_in_a_large_tree(t, page, server):
         page.type("[aria-label=Filter]", "/wide/")
         page.gone(".note a")
         t.eq([text for text in page.texts(".note") if "to search" in text], [], "after following its advice")
-        client.must("multi", [("delete", "/wide/%d" % i) for i in range(5001)] + [("delete", "/wide")])
+        client.must("multi", [("create", "/wide/%d" % i) for i in range(5001, 10000)])
+        salt = ["/a-salt", "/a-salt-__lock__", "/a-salt/" + "4" * 32]
+        client.must("multi", [("create", path) for path in salt])
+        page.load(server.api.port, "locks")
+        t.ok("no session owns" in page.text(".card", "/a-salt"), "a lock that the server's own search leaves out")
+        for paths in salt[::-1], *(["/wide/%d" % i for i in range(first, first + 5000)] for first in (0, 5000)):
+            client.must("multi", [("delete", path) for path in paths])
+        client.must("delete", "/wide")
 
 
 @usual_size
