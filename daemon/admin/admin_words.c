@@ -208,6 +208,30 @@ static void print_cons(const struct admin_report *r, struct rt_buf *out)
 	rt_buf_char(out, '\n');
 }
 
+struct http_sessions {
+	const struct admin_report *report;
+	struct rt_buf *out;
+};
+
+static bool put_http_session(void *arg, const struct state_session_info *info)
+{
+	const struct http_sessions *list = arg;
+	char line[96];
+	if (info->is_http && !info->terminated) {
+		(void)snprintf(line, sizeof line, " /http[0](queued=0,sid=0x%llx,to=%d)",
+			(unsigned long long)info->id, info->timeout_ms);
+		put_connection(list->report, rt_slice_str(line), list->out);
+	}
+	return true;
+}
+
+/* Not part of cons, whose readers take each line for a connection to this member. */
+static void print_hses(const struct admin_report *r, struct rt_buf *out)
+{
+	state_list_sessions(r->state, 0, put_http_session, &(struct http_sessions){ r, out });
+	rt_buf_char(out, '\n');
+}
+
 static void print_wchs(const struct admin_report *r, struct rt_buf *out)
 {
 	struct srv_stats s = r->shards;
@@ -436,6 +460,7 @@ static const struct word words[] = {
 	{ "srvr", WORD_GATHER, false, NULL, print_srvr },
 	{ "stat", WORD_GATHER, false, part_stat, print_stat },
 	{ "cons", WORD_GATHER, false, part_cons, print_cons },
+	{ "hses", WORD_GATHER, false, NULL, print_hses },
 	{ "wchs", WORD_GATHER, false, NULL, print_wchs },
 	{ "wchc", WORD_GATHER, false, words_part_watches, print_wchc },
 	{ "wchp", WORD_GATHER, false, words_part_watches, print_wchp },
@@ -458,14 +483,14 @@ const struct word *words_find(const char *name)
 
 bool words_allowed(const struct word *word, const struct run_conf *conf)
 {
-	/* A whitelist written for ZooKeeper cannot name diag or oldp, which show no more than it allows. */
-	const char *name = word->print == print_oldp ? "cons" : word->name;
+	/* A whitelist written for ZooKeeper cannot name our own words, which show no more than it allows. */
+	const char *name = word->print == print_oldp || word->print == print_hses ? "cons" : word->name;
 	return run_conf_allows_word(conf, word->print == print_diag ? "srvr" : name);
 }
 
 enum word_reveals words_reveal(const struct word *word)
 {
-	if (word->part == part_cons || word->part == words_part_watches ||
+	if (words_list_own(word) || word->part == words_part_watches ||
 		word->print == print_dump || word->print == print_oldp || word->print == print_hash)
 		return WORD_REVEALS_ALL;
 	return word->part == part_stat ? WORD_REVEALS_CLIENTS : WORD_REVEALS_NOTHING;
@@ -473,10 +498,13 @@ enum word_reveals words_reveal(const struct word *word)
 
 bool words_list_clients(const struct word *word)
 {
-	return word->part == part_cons || word->part == part_stat;
+	return words_list_own(word) || word->part == part_stat;
 }
 
-bool words_list_own(const struct word *word) { return word->part == part_cons; }
+bool words_list_own(const struct word *word)
+{
+	return word->part == part_cons || word->print == print_hses;
+}
 
 bool words_reset(const struct word *word)
 {

@@ -143,6 +143,15 @@ static struct rt_writer propose_handshake(struct srv *s, struct srv_conn *c, uin
 	return rt_writer_of(fields, bytes);
 }
 
+static uint64_t draw_nonce(struct srv *s, const struct srv_conn *c)
+{
+	uint64_t nonce;
+	take_random(s, &nonce, sizeof nonce);
+	if (c == s->carrier.conn)
+		return STATE_CARRIER_NONCE | (uint32_t)nonce;
+	return c->for_caller ? STATE_HTTP_NONCE | (uint32_t)nonce : nonce;
+}
+
 static void propose_open(struct srv *s, struct srv_conn *c)
 {
 	struct disk_entry_session_open e = { .server_id = s->config.server_id,
@@ -150,9 +159,7 @@ static void propose_open(struct srv *s, struct srv_conn *c)
 		.has_numbered = true,
 		.numbered = c->extended };
 	take_random(s, e.passwd, sizeof e.passwd);
-	take_random(s, &e.nonce, sizeof e.nonce);
-	if (c == s->carrier.conn)
-		e.nonce = STATE_CARRIER_NONCE | (uint32_t)e.nonce;
+	e.nonce = draw_nonce(s, c);
 	struct rt_writer w = propose_handshake(
 		s, c, DISK_ENTRY_KIND_SESSION_OPEN, disk_entry_session_open_size(&e));
 	disk_entry_session_open_encode(&w, &e);
@@ -166,7 +173,7 @@ static void propose_attach(struct srv *s, struct srv_conn *c, struct rt_slice pa
 		.server_id = s->config.server_id,
 		.has_numbered = true,
 		.numbered = c->extended };
-	take_random(s, &e.nonce, sizeof e.nonce);
+	e.nonce = draw_nonce(s, c);
 	struct rt_writer w = propose_handshake(
 		s, c, DISK_ENTRY_KIND_SESSION_ATTACH, disk_entry_session_attach_size(&e));
 	disk_entry_session_attach_encode(&w, &e);

@@ -147,6 +147,7 @@ static struct state_session_info info_of(const struct state *s, const struct ses
 {
 	return (struct state_session_info){ x->id, x->timeout_ms, x->ephemeral_count,
 		session_is_terminated(x), x->nonce >> 32 == STATE_CARRIER_NONCE >> 32,
+		x->nonce >> 32 == STATE_HTTP_NONCE >> 32,
 		logins_account(s, x), logins_have_old_password(s, x) };
 }
 

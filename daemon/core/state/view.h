@@ -102,6 +102,8 @@ struct access_acl state_acl(const struct state *s, const struct znode *n);
 
 /* The upper half of the nonce of a carrier's session (srv_carrier.c). Apply does not look at it. */
 #define STATE_CARRIER_NONCE UINT64_C(0x6361727200000000)
+/* Likewise, if a session was last opened or renewed through the HTTP API, and so has no connection. */
+#define STATE_HTTP_NONCE UINT64_C(0x6874747000000000)
 /* Whether there is a session other than those of carriers. */
 bool state_has_client_sessions(const struct state *s);
 
@@ -242,7 +244,7 @@ struct state_session_info {
 	int32_t timeout_ms;
 	uint32_t ephemerals;
 	bool terminated; /* it waits for its expiry */
-	bool is_carrier;
+	bool is_carrier, is_http;
 	struct rt_slice account; /* of its latest login, or empty; lives as long as the view */
 	bool has_old_password;   /* so that dropping that password would end it */
 };

@@ -98,6 +98,12 @@ struct http_error call_error_of(const struct call *call, int32_t err)
 
 void call_fail(struct call *call, struct http_error error)
 {
+	call_error_fn *before_failure = call->before_failure;
+	call->before_failure = NULL;
+	if (before_failure != NULL) {
+		before_failure(call, error);
+		return;
+	}
 	if (call->on_failure != NULL) {
 		json_decref(error.extra);
 		call->on_failure(call);

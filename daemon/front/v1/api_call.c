@@ -3,6 +3,7 @@
 #include <stdcountof.h>
 
 #include "common/text/command_record.h"
+#include "daemon/front/v1/api_acquisition.h"
 #include "daemon/front/v1/api_use.h"
 #include "schema/keys_gen.h"
 #include "schema/runtime/rt_auto.h"
@@ -81,9 +82,16 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	return NULL;
 }
 
-void call_release(struct call *call)
+void call_disconnect(struct call *call)
 {
 	port_conn_close(&call->conn);
+	port_conn_close(&call->handshake.conn);
+	call->next = NULL;
+}
+
+void call_release(struct call *call)
+{
+	call_disconnect(call);
 	evtimer_del(&call->timer);
 	port_wait_done(&call->waiting);
 	rt_buf_done(&call->body);
@@ -96,6 +104,8 @@ void call_release(struct call *call)
 	walk_free(call->walk);
 	api_keyspaces_free(call->keyspaces);
 	api_use_free(call->use);
+	acquisition_free(call->acquisition);
+	call->acquisition = NULL;
 	call->clean = NULL;
 	call->walk = NULL;
 	call->keyspaces = NULL;
@@ -141,14 +151,14 @@ static void send_frame(struct call *call, int32_t xid, int32_t op, const struct 
 
 static port_message_fn take_reply, take_event;
 
-static void connect_caller(struct call *call)
+void call_connect(struct call *call, struct port_conn *conn, const struct port_conn_hooks *hooks)
 {
-	static const struct port_conn_hooks hooks = { take_reply, take_event, take_loss, NULL };
 	const struct http_caller *from = http_caller(call->req);
 	struct port_caller caller;
 	port_caller_init(&caller, from);
-	port_conn_open(&call->conn, call->api->hub, &caller, from->basic, &hooks);
+	port_conn_open(conn, call->api->hub, &caller, from->basic, hooks);
 	port_caller_done(&caller);
+	port_wait_watch_after(&call->waiting, SLOW_MS);
 }
 
 /* A client's handshake goes through the log, so it never sees a member that is still catching up. A call has no
@@ -163,12 +173,13 @@ static void send_sync(struct call *call)
 	call->sync = call->tries_sync = false;
 }
 
-static call_reply_fn hand_over, take_write_reply, take_handshake_permit;
+static call_reply_fn hand_over, take_write_reply;
 
 /* `take` gets the reply first, and passes it to `next` if the request is then complete. */
 static void begin_request(
 	struct call *call, int32_t op, unsigned flags, call_reply_fn *take, call_reply_fn *next)
 {
+	static const struct port_conn_hooks hooks = { take_reply, take_event, take_loss, NULL };
 	ASSERT(!call_is_busy(call));
 	port_wait_watch_after(&call->waiting, SLOW_MS);
 	call->op = op;
@@ -176,7 +187,7 @@ static void begin_request(
 	call->take = take;
 	call->next = next;
 	if (!port_conn_is_open(&call->conn))
-		connect_caller(call);
+		call_connect(call, &call->conn, &hooks);
 	port_conn_set_caller_bytes(&call->conn, call_held_bytes(call));
 }
 
@@ -325,27 +336,6 @@ void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *ne
 	call->write_attempts = 1;
 	send_command(call);
 	send_delegated(call);
-}
-
-/* ---- Handshakes ---- */
-
-static void take_handshake_permit(struct call *call, struct reply *reply)
-{
-	if (!call_expect_ok(call, reply))
-		return;
-	AUTO(rt_buf_done) struct rt_buf frame = { .max = SIZE_MAX };
-	API_PUT(&frame, connect_request, .timeout_ms = call->token.ttl_ms,
-		.session_id = call->token.session_id,
-		.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd));
-	port_conn_handshake(&call->conn, rt_slice_of(frame.p, frame.len));
-	call->take = hand_over;
-}
-
-void call_handshake(struct call *call, call_reply_fn *next)
-{
-	struct rt_buf *nothing = call_body(call);
-	begin_request(call, WIRE_OP_PANDO_HANDSHAKE, 0, take_handshake_permit, next);
-	send_frame(call, XID_REQUEST, WIRE_OP_PANDO_HANDSHAKE, nothing);
 }
 
 /* ---- Replies ---- */

@@ -68,6 +68,7 @@ struct reply {
 struct call;
 typedef void call_step_fn(struct call *call);
 typedef void call_reply_fn(struct call *call, struct reply *reply);
+typedef void call_error_fn(struct call *call, struct http_error error);
 typedef json_t *call_item_fn(struct call *call, size_t index);
 typedef void call_event_fn(struct call *call, int32_t type, struct rt_slice path, int64_t zxid);
 
@@ -92,8 +93,10 @@ struct call {
 
 	call_event_fn *on_event; /* takes watch events; may be NULL */
 	call_step_fn *on_timer, *on_close;
-	call_step_fn *on_stop;     /* for api_drain; NULL if the call ends by itself */
-	call_step_fn *on_failure;  /* instead of an error, once the reply has begun; else NULL */
+	call_step_fn *on_stop;    /* for api_drain; NULL if the call ends by itself */
+	call_step_fn *on_failure; /* instead of an error, once the reply has begun; else NULL */
+	call_error_fn
+		*before_failure;   /* takes the first error, and must end with call_fail; or NULL */
 	call_step_fn *clean;       /* frees what the handler's struct owns; may be NULL */
 	const char *outage_remedy; /* replaces that of a 503 or 504; may be NULL */
 	struct event timer;
@@ -131,6 +134,11 @@ struct call {
 		int64_t owner, id, ttl_ms; /* the id is 0 until it is found */
 		bool is_session;
 	} lease;
+	struct {
+		struct port_conn conn;
+		call_step_fn *then;
+	} handshake;
+	struct acquisition *acquisition;
 	struct walk *walk;
 	struct api_keyspaces *keyspaces;
 	struct api_use *use;
@@ -161,6 +169,10 @@ void call_abort(struct call *call);
 void call_on_close(struct call *call, call_step_fn *fn);
 /* Has fn called after `ms`, instead of whatever was set before; NULL for nothing. */
 void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn);
+/* Opens a connection with the caller's address and identities. */
+void call_connect(struct call *call, struct port_conn *conn, const struct port_conn_hooks *hooks);
+/* Forgets the call's watches and whatever is on its way. It can then send another request. */
+void call_disconnect(struct call *call);
 /* The emptied buffer for the body of the next request. */
 struct rt_buf *call_body(struct call *call);
 /* Whether the server takes a request with that body. */
@@ -178,11 +190,19 @@ void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn 
 void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *next);
 /* For a write that a check has stopped: calls `refuse`, or answers that the Idempotency-Key has succeeded. */
 void call_refuse_unless_applied(struct call *call, call_step_fn *refuse);
-/* Opens a session, or renews call.token's if that has an id. The reply's body is a connect_response,
- * and no request can follow. */
-void call_handshake(struct call *call, call_reply_fn *next);
 /* Whether a request is on its way. */
 static inline bool call_is_busy(const struct call *call) { return call->next != NULL; }
+
+/* ---- api_handshake.c ---- */
+
+/* Opens a session as call.token, or renews that if it has an id, and calls `then`. The token's TTL becomes the one that
+ * the server has granted. A request may be on its way meanwhile. */
+void call_handshake(struct call *call, call_step_fn *then);
+/* Whether a handshake is on its way. */
+static inline bool call_is_in_handshake(const struct call *call)
+{
+	return port_conn_is_open(&call->handshake.conn);
+}
 
 /* ---- api_memory.c ---- */
 

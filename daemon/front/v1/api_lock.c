@@ -10,8 +10,10 @@
  * L3  it gives up only after a look that found it blocked, or if no request has been told of the
  *     node, and deletes only that version
  * L4  once its node is gone it does not join again: its client may have sent DELETE in the belief
- *     that the request was lost, and would never release what it then acquired */
-#include "daemon/front/v1/api_line.h"
+ *     that the request was lost, and would never release what it then acquired
+ *
+ * With ?ttl the request has a session that no other knows, and any failure closes that: see api_acquisition.h. */
+#include "daemon/front/v1/api_acquisition.h"
 
 #include "schema/runtime/rt_auto.h"
 
@@ -33,7 +35,9 @@ struct lock_call {
 	bool stale;                    /* something has changed since the last look */
 	bool is_unique;                /* the session has no earlier node in the queue */
 	bool keeps_path;               /* it has tried to make a container persistent */
-	size_t released;               /* places */
+	bool with_parents;             /* the last create was to make the lock's path too */
+	int64_t wait_ms;
+	size_t released; /* places */
 	unsigned attempts;
 	struct rt_buf uuid; /* the part _c_UUID- of its session's names */
 	struct rt_buf node; /* its path */
@@ -152,6 +156,12 @@ static void fail_conflict(
 
 static void fail_superseded(struct call *call)
 {
+	if (call->acquisition != NULL) { /* no other request knows its session */
+		fail_conflict(call, "superseded",
+			"somebody has deleted or changed its node in the line",
+			"repeat the request if you still want the lock");
+		return;
+	}
 	fail_conflict(call, "superseded",
 		"another request has taken over or removed this session's place in line",
 		"repeat the request if you still want the lock");
@@ -248,7 +258,11 @@ static void on_confirmed(struct call *call, struct reply *reply)
 	struct wire_get_data_response own;
 	if (!take_own(call, reply, &own)) /* L2 */
 		return;
-	if (lock->version == 0 && !lock->stays && http_closed(call->req))
+	if (call->acquisition != NULL)
+		acquisition_grant(call,
+			with_warning(lock, line_contender_json(node_of(lock), lock->mark, &own)),
+			own.data);
+	else if (lock->version == 0 && !lock->stays && http_closed(call->req))
 		delete_own(lock, lock->version, on_left); /* L3 */
 	else
 		call_answer(call, 200,
@@ -289,7 +303,7 @@ static void on_duplicate_deleted(struct call *call, struct reply *reply)
 
 static void stop_waiting(struct lock_call *lock)
 {
-	if (lock->stays)
+	if (lock->stays || lock->call.acquisition != NULL)
 		fail_busy(lock);
 	else
 		delete_own(lock, lock->version, on_left); /* L3 */
@@ -479,12 +493,14 @@ static void give_up(struct call *call)
 
 /* ---- Joining the line ---- */
 
+/* kazoo creates a lock's path only once, so it must not be a container. */
+static bool has_container(const struct lock_call *lock) { return !lock->kazoo; }
+
 static void on_created(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
-	if (reply->err == ZK_NO_NODE) {
-		/* kazoo creates a lock's path only once, so it must not be a container. */
-		call_make_path(call, strlen(call->path), !lock->kazoo, join);
+	if (reply->err == ZK_NO_NODE || (reply->err == ZK_OVER_LIMIT && lock->with_parents)) {
+		call_make_path(call, strlen(call->path), has_container(lock), join);
 	} else if (call_expect_ok(call, reply)) {
 		struct wire_create2_response made;
 		API_DECODE(reply, create2_response, &made);
@@ -507,11 +523,22 @@ static void create_own(struct lock_call *lock)
 					      : lock->infix);
 	struct rt_slice id = lock->id.len > 0 ? rt_buf_view(&lock->id)
 					      : rt_slice_str(http_caller(call->req)->address);
+	int32_t flags = is_template ? WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE
+				    : WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL;
 	static const struct api_node plain;
-	API_PUT(call_body(call), create_request, node_of(lock), id, api_node_acl(&plain),
-		is_template ? WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE
-			    : WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL);
-	call_write(call, WIRE_OP_CREATE2, CALL_SESSION, on_created);
+	struct rt_vec acl = api_node_acl(&plain);
+	/* Most locks are free and have no node, and one write is all that they need. */
+	lock->with_parents = lock->attempts <= 1 &&
+			     !call->api->tree.glance(call->api->tree.arg, call->path).exists;
+	if (lock->with_parents)
+		API_PUT(call_body(call), create_parents_request,
+			.node = { node_of(lock), id, acl, flags }, .parent_data = rt_slice_str(""),
+			.parent_acl = acl,
+			.parent_flags = has_container(lock) ? WIRE_CREATE_MODE_CONTAINER : 0);
+	else
+		API_PUT(call_body(call), create_request, node_of(lock), id, acl, flags);
+	call_write(call, lock->with_parents ? WIRE_OP_PANDO_CREATE_PARENTS : WIRE_OP_CREATE2,
+		CALL_SESSION, on_created);
 }
 
 static void on_adopted(struct call *call, struct reply *reply)
@@ -605,6 +632,13 @@ static void on_successor(struct call *call, struct reply *reply)
 	call_write(call, WIRE_OP_MULTI, CALL_SESSION, on_rewritten); /* L1 */
 }
 
+/* A request to release the lock hides the holder's name for a few seconds, in which the holder must not be refused. */
+static bool is_rival(const struct lock_call *lock, struct rt_slice name)
+{
+	return lock->id.len > 0 && !rt_slice_eq(rt_buf_view(&lock->id), name) &&
+	       !rc_is_revoked((const char *)name.p, name.len);
+}
+
 /* The data stay as they are, in `scratch`: they may be Curator's request to release the lock. */
 static void on_found(struct call *call, struct reply *reply)
 {
@@ -623,6 +657,13 @@ static void on_found(struct call *call, struct reply *reply)
 		return;
 	}
 	struct lock_call *lock = lock_of(call);
+	if (is_rival(lock, own.data)) {
+		fail_conflict(call, "place_taken",
+			"this session already holds the lock, or waits for it, under another name",
+			"threads must not share a session: let each acquire with ?ttl=30s and no Pando-Session; to repeat "
+			"a request, send the same body or none");
+		return;
+	}
 	lock->version = own.stat.version;
 	rt_buf_clear(&lock->scratch);
 	rt_buf_slice(&lock->scratch, own.data);
@@ -680,31 +721,61 @@ static bool take_mode(struct lock_call *lock)
 	       call_refuse(&lock->call, "?mode must be read or write");
 }
 
-static void acquire(struct lock_call *lock)
+/* The part has Curator's form, _c_UUID-. It cannot be predicted without the session's token. */
+static bool derive_uuid(struct lock_call *lock)
 {
-	struct call *call = &lock->call;
-	int64_t wait_ms = 0;
-	if (!take_mode(lock) || !call_flag(call, "stay", &lock->stays) ||
-		!call_flag(call, "kazoo", &lock->kazoo) ||
-		!call_flag(call, "curator", &lock->curator) ||
-		!call_duration(call, "wait", 0, API_WAIT_MAX_MS, &wait_ms))
+	struct api_token token = lock->call.token;
+	uint8_t uuid[API_HASH_BYTES];
+	struct rt_buf input;
+	token.ttl_ms = 0;
+	rt_buf_init(&input, SIZE_MAX);
+	api_format_token(&input, &token);
+	rt_buf_str(&input, lock->call.path);
+	if (!call_hash(&lock->call, &input, uuid))
+		return false;
+	rt_buf_str(&lock->uuid, "_c_");
+	for (size_t i = 0; i < sizeof uuid; i++)
+		rt_buf_fmt(&lock->uuid, i == 3 || i == 5 || i == 7 || i == 9 ? "%02x-" : "%02x",
+			uuid[i]);
+	rt_buf_char(&lock->uuid, '-');
+	return true;
+}
+
+static void begin_waiting(struct call *call)
+{
+	struct lock_call *lock = lock_of(call);
+	if (!derive_uuid(lock))
 		return;
-	if (lock->kazoo && lock->curator) {
-		call_refuse(call, "?kazoo and ?curator cannot be combined");
-		return;
-	}
-	if (http_body(call->req).len > ID_MAX_BYTES) {
-		call_refuse(
-			call, "the body names the contender, in at most %d bytes", ID_MAX_BYTES);
-		return;
-	}
-	rt_buf_slice(&lock->id, http_body(call->req));
-	lock->giving_up = wait_ms == 0;
-	call_set_timer(call, wait_ms, wait_ms > 0 ? give_up : NULL);
+	lock->giving_up = lock->wait_ms == 0;
+	call_set_timer(call, lock->wait_ms, lock->wait_ms > 0 ? give_up : NULL);
 	call->on_event = on_event;
 	call_on_close(call, give_up);
 	call->on_stop = give_up;
 	join(call);
+}
+
+static void acquire(struct lock_call *lock, bool has_ttl)
+{
+	struct call *call = &lock->call;
+	int64_t ttl_ms = 0;
+	if (!take_mode(lock) || !call_flag(call, "stay", &lock->stays) ||
+		!call_flag(call, "kazoo", &lock->kazoo) ||
+		!call_flag(call, "curator", &lock->curator) ||
+		!call_duration(call, "wait", 0, API_WAIT_MAX_MS, &lock->wait_ms) ||
+		!call_duration(call, "ttl", 1, INT64_MAX, &ttl_ms))
+		return;
+	rt_buf_slice(&lock->id, http_body(call->req));
+	if (lock->kazoo && lock->curator)
+		call_refuse(call, "?kazoo and ?curator cannot be combined");
+	else if (lock->id.len > ID_MAX_BYTES)
+		call_refuse(
+			call, "the body names the contender, in at most %d bytes", ID_MAX_BYTES);
+	else if (has_ttl && lock->stays)
+		call_refuse(call, "?stay needs a session, so it does not go with ?ttl");
+	else if (has_ttl)
+		acquisition_open(call, ttl_ms, begin_waiting);
+	else
+		begin_waiting(call);
 }
 
 /* ---- Leaving it ---- */
@@ -747,24 +818,27 @@ static void on_release_listed(struct call *call) { release_next(lock_of(call)); 
 
 /* ---- The request ---- */
 
-/* The part has Curator's form, _c_UUID-. It cannot be predicted without the session's token. */
-static bool derive_uuid(struct lock_call *lock)
+/* A request has a session of the client's, or asks for one of its own with ?ttl. */
+static bool take_owner(struct call *call, bool has_ttl)
 {
-	struct api_token token = lock->call.token;
-	uint8_t uuid[API_HASH_BYTES];
-	struct rt_buf input;
-	token.ttl_ms = 0;
-	rt_buf_init(&input, SIZE_MAX);
-	api_format_token(&input, &token);
-	rt_buf_str(&input, lock->call.path);
-	if (!call_hash(&lock->call, &input, uuid))
-		return false;
-	rt_buf_str(&lock->uuid, "_c_");
-	for (size_t i = 0; i < sizeof uuid; i++)
-		rt_buf_fmt(&lock->uuid, i == 3 || i == 5 || i == 7 || i == 9 ? "%02x-" : "%02x",
-			uuid[i]);
-	rt_buf_char(&lock->uuid, '-');
-	return true;
+	bool has_session = http_header(call->req, "Pando-Session") != NULL;
+	if (has_ttl)
+		return !has_session ||
+		       call_refuse(call,
+			       "?ttl does not go with the header Pando-Session; a token from ?ttl belongs in "
+			       "the header " ACQUISITION_HEADER);
+	call->sync = true; /* its place may have been taken at another member */
+	if (has_session)
+		return call_take_session(call);
+	call_fail(call,
+		(struct http_error){ .status = 400,
+			.code = "session_required",
+			.message = "this request needs ?ttl, or the header " ACQUISITION_HEADER
+				   " or Pando-Session",
+			.remedy =
+				"acquire with PUT and ?ttl=30s, and then send the reply's \"token\" in the "
+				"header " ACQUISITION_HEADER });
+	return false;
 }
 
 static void contend(
@@ -775,7 +849,11 @@ static void contend(
 		line_show(req, api);
 		return;
 	}
-	bool leaves = http_method(req) == HTTP_DELETE;
+	if (http_header(req, ACQUISITION_HEADER) != NULL) {
+		acquisition_serve(req, api, known);
+		return;
+	}
+	bool leaves = http_method(req) == HTTP_DELETE, has_ttl = http_query(req, "ttl") != NULL;
 	struct lock_call *lock = call_new(api, req, sizeof *lock, leaves ? none : known);
 	if (lock == NULL)
 		return;
@@ -787,26 +865,26 @@ static void contend(
 	call->clean = clean_lock;
 	call->outage_remedy = "repeat the request at any member, or send DELETE: the session may "
 			      "still be in line, or hold the lock";
-	call->sync = true; /* its place may have been taken at another member */
-	if (!call_take_path(call, false) || !call_take_session(call) || !derive_uuid(lock))
+	if (!call_take_path(call, false) || !take_owner(call, has_ttl))
 		return;
 	if (call->path[1] == '\0')
 		call_refuse(call, "a lock or an election needs a path below /");
-	else if (leaves)
+	else if (!leaves)
+		acquire(lock, has_ttl);
+	else if (derive_uuid(lock))
 		list(call, on_release_listed);
-	else
-		acquire(lock);
 }
 
 void api_lock(struct http_request *req, void *arg)
 {
-	static const char *const known[] = { "wait", "stay", "mode", "kazoo", "curator", NULL };
+	static const char *const known[] = { "ttl", "wait", "stay", "mode", "kazoo", "curator",
+		NULL };
 	contend(req, arg, "lock-", known);
 }
 
 void api_election(struct http_request *req, void *arg)
 {
-	static const char *const known[] = { "wait", "stay", "kazoo", "curator", NULL };
+	static const char *const known[] = { "ttl", "wait", "stay", "kazoo", "curator", NULL };
 	/* Its UUID can have any version, so only the infix tells it from Curator's (rc_may_be_curators_latch). */
 	contend(req, arg, "http-latch-", known);
 }

@@ -88,13 +88,15 @@ bool call_take_session(struct call *call)
 	const char *value = http_header(call->req, "Pando-Session");
 	if (value != NULL && api_parse_token(value, &call->token))
 		return true;
-	call_fail(call,
-		(struct http_error){ .status = 400,
-			.code = "session_required",
-			.message = value == NULL
-					   ? "this request needs the header Pando-Session"
-					   : "the header Pando-Session is not a session's token",
-			.remedy = "send the \"token\" that POST /v1/session returns" });
+	struct http_error error = { .status = 400,
+		.code = "session_required",
+		.message = value == NULL ? "this request needs the header Pando-Session"
+					 : "the header Pando-Session is not a session's token",
+		.remedy = "send the \"token\" that POST /v1/session returns" };
+	if (value != NULL && api_parse_lock_token(value, &(struct api_lock_token){ 0 }))
+		error.remedy =
+			"it is a lock's token: send it to the lock's path, in the header Pando-Lock";
+	call_fail(call, error);
 	return false;
 }
 

@@ -55,18 +55,39 @@ bool api_parse_acl_etag(const char *text, int64_t *ret_czxid, int32_t *ret_avers
 	return true;
 }
 
-bool api_parse_token(const char *text, struct api_token *ret)
+/* Fills `bytes` from exactly so many pairs of digits, and reads a session's token from their front. */
+static bool parse_token_bytes(const char *text, uint8_t *bytes, size_t size, struct api_token *ret)
 {
-	uint8_t bytes[TOKEN_BYTES];
 	size_t len = 0;
-	if (strlen(text) != 2 * sizeof bytes ||
-		OPENSSL_hexstr2buf_ex(bytes, sizeof bytes, &len, text, '\0') != 1)
+	if (strlen(text) != 2 * size || OPENSSL_hexstr2buf_ex(bytes, size, &len, text, '\0') != 1)
 		return false;
 	struct rt_reader r = rt_reader_of(bytes, len);
 	ret->session_id = rt_get_i64(&r);
 	ret->ttl_ms = rt_get_i32(&r);
 	rt_get_bytes(&r, ret->passwd, sizeof ret->passwd);
 	return !r.bad && ret->session_id != 0 && ret->ttl_ms > 0;
+}
+
+bool api_parse_token(const char *text, struct api_token *ret)
+{
+	uint8_t bytes[TOKEN_BYTES];
+	return parse_token_bytes(text, bytes, sizeof bytes, ret);
+}
+
+bool api_parse_lock_token(const char *text, struct api_lock_token *ret)
+{
+	uint8_t bytes[TOKEN_BYTES + sizeof ret->path_hash + sizeof ret->name_hash];
+	if (!parse_token_bytes(text, bytes, sizeof bytes, &ret->session))
+		return false;
+	ret->path_hash = rt_load32(bytes + TOKEN_BYTES);
+	ret->name_hash = rt_load32(bytes + TOKEN_BYTES + sizeof ret->path_hash);
+	return true;
+}
+
+void api_format_lock_token(struct rt_buf *out, const struct api_lock_token *token)
+{
+	api_format_token(out, &token->session);
+	rt_buf_fmt(out, "%08x%08x", (unsigned)token->path_hash, (unsigned)token->name_hash);
 }
 
 void api_format_token(struct rt_buf *out, const struct api_token *token)

@@ -35,6 +35,17 @@ bool api_parse_token(const char *text, struct api_token *ret);
 /* Appends the token as hexadecimal digits. */
 void api_format_token(struct rt_buf *out, const struct api_token *token);
 
+/* What a client needs to renew or release one acquisition of a lock: see api_acquisition.h. */
+struct api_lock_token {
+	struct api_token session;
+	uint32_t path_hash; /* of the lock */
+	uint32_t name_hash; /* of what the holder's node was created with */
+};
+/* Reads what api_format_lock_token wrote. */
+bool api_parse_lock_token(const char *text, struct api_lock_token *ret);
+/* Appends the token as hexadecimal digits, more of them than a session's token has. */
+void api_format_lock_token(struct rt_buf *out, const struct api_lock_token *token);
+
 /* A place in a stream of events: after the first `count` events of that zxid; with 0, after all. */
 struct api_event_id {
 	int64_t zxid;

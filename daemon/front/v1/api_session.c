@@ -18,26 +18,16 @@ static json_t *session_json(const struct api_token *token)
 	return object;
 }
 
-static void on_handshake(struct call *call, struct reply *reply)
+static void on_opened(struct call *call)
 {
-	struct wire_connect_response granted;
-	API_DECODE(reply, connect_response, &granted);
-	if (granted.session_id == 0) {
-		call_fail_with(call, ZK_SESSION_EXPIRED);
-		return;
-	}
-	bool opened = call->token.session_id == 0;
-	struct api_token token = { .session_id = granted.session_id, .ttl_ms = granted.timeout_ms };
-	ASSERT(granted.passwd.len == sizeof token.passwd);
-	memcpy(token.passwd, granted.passwd.p, sizeof token.passwd);
-	json_t *object = session_json(&token);
-	if (opened) {
-		AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
-		api_format_token(&text, &token);
-		os_json_set(object, "token", os_json_text(rt_slice_of(text.p, text.len)));
-	}
-	call_answer(call, opened ? 201 : 200, object);
+	json_t *object = session_json(&call->token);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
+	api_format_token(&text, &call->token);
+	os_json_set(object, "token", os_json_text(rt_buf_view(&text)));
+	call_answer(call, 201, object);
 }
+
+static void on_renewed(struct call *call) { call_answer(call, 200, session_json(&call->token)); }
 
 static void open_session(struct call *call)
 {
@@ -48,7 +38,7 @@ static void open_session(struct call *call)
 		return;
 	}
 	call->token.ttl_ms = ttl_ms < INT32_MAX ? (int32_t)ttl_ms : INT32_MAX;
-	call_handshake(call, on_handshake);
+	call_handshake(call, on_opened);
 }
 
 static int compare_paths(const void *a, const void *b) { return rt_name_key_compare(a, b); }
@@ -101,7 +91,7 @@ void api_session(struct http_request *req, void *arg)
 		call_admit_json(call, open_session);
 		break;
 	case HTTP_PUT:
-		call_handshake(call, on_handshake);
+		call_handshake(call, on_renewed);
 		break;
 	case HTTP_GET:
 		call->sync = true; /* it may be newer than what this member has applied */

@@ -1,6 +1,7 @@
 api_deps = [port_dep, keys_dep, os_dep, settings_dep, locks_dep, write_guard_dep, dependency('libcrypto')]
 api_lib = static_library('pando_api',
-  'api.c', 'api_answer.c', 'api_body.c', 'api_call.c', 'api_events.c', 'api_line.c', 'api_lock.c',
+  'api.c', 'api_acquisition.c', 'api_handshake.c',
+  'api_answer.c', 'api_body.c', 'api_call.c', 'api_events.c', 'api_line.c', 'api_lock.c',
   'api_memory.c', 'api_params.c', 'api_parse.c', 'api_read.c', 'api_session.c', 'api_stream.c', 'api_txn.c',
   'api_wait.c', 'api_terminate.c', 'api_keyspaces.c', 'api_use.c', 'api_guard.c', 'api_line_show.c',
   'api_lease.c', 'api_locks.c', 'api_walk.c', 'api_write.c', 'api_config.c',

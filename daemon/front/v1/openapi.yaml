@@ -611,15 +611,25 @@ paths:
       operationId: acquireLock
       summary: Take a lock
       description: |
-        A session has one place in a lock's line, so the request can be repeated at any member, and two threads that
-        compete need a session each. Without `stay`, it leaves the line when the wait ends or the client hangs up. A new
+        With `ttl`, it opens a session for this acquisition alone, and returns a token. The member renews that session
+        while the request waits, and closes it if the request fails or the client hangs up. After a lost reply or the
+        member's death, the place stays in line for one TTL. An Idempotency-Key has no effect, since two callers must
+        never get one token.
+
+        With `Pando-Lock`, it renews that acquisition, for `ttl` if that is given. Other parameters have no effect.
+
+        With `Pando-Session`, it uses the client's session. A session has one place in a lock's line, so the request can
+        be repeated at any member, with the same body or none. Another body is taken for a second thread, and refused
+        with `place_taken`. Without `stay`, it leaves the line when the wait ends or the client hangs up. A new
         PUT or a DELETE ends a request that still waits, with `superseded`. One that got 504 can still be applied after
         a DELETE, so the only certain way to give up is to end the session.
 
         It contends with pando_lock_new() and with Curator's InterProcessMutex and LeaderSelector; with a mode, with
         their read-write locks. The nodes of contenders, and the parents that it creates, inherit their ACL.
       parameters:
-        - $ref: "#/components/parameters/session"
+        - $ref: "#/components/parameters/lockTtl"
+        - $ref: "#/components/parameters/lockToken"
+        - $ref: "#/components/parameters/lockSession"
         - $ref: "#/components/parameters/patience"
         - $ref: "#/components/parameters/stay"
         - $ref: "#/components/parameters/kazoo"
@@ -678,10 +688,15 @@ paths:
     delete:
       operationId: releaseLock
       summary: Release a lock, or leave its line
-      parameters: [{$ref: "#/components/parameters/session"}]
+      description: With `Pando-Lock`, the URL may keep the parameters of the PUT. They have no effect.
+      parameters:
+        - $ref: "#/components/parameters/lockToken"
+        - $ref: "#/components/parameters/lockSession"
+        - $ref: "#/components/parameters/lockTtl"
       responses:
         "204": {description: The session has left the line.}
         "404": {$ref: "#/components/responses/Error"}
+        "410": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
 
   /v1/elections/{path}:
@@ -691,7 +706,9 @@ paths:
       summary: Stand for leader
       description: As a lock, with the nodes of pando_leader_new() and Curator's LeaderLatch.
       parameters:
-        - $ref: "#/components/parameters/session"
+        - $ref: "#/components/parameters/lockTtl"
+        - $ref: "#/components/parameters/lockToken"
+        - $ref: "#/components/parameters/lockSession"
         - $ref: "#/components/parameters/patience"
         - $ref: "#/components/parameters/stay"
         - $ref: "#/components/parameters/kazoo"
@@ -717,7 +734,7 @@ paths:
     delete:
       operationId: resign
       summary: Resign, or withdraw from an election
-      parameters: [{$ref: "#/components/parameters/session"}]
+      parameters: [{$ref: "#/components/parameters/lockToken"}, {$ref: "#/components/parameters/lockSession"}]
       responses:
         "204": {description: The session has left the line.}
         "404": {$ref: "#/components/responses/Error"}
@@ -922,6 +939,23 @@ components:
         that of a restore or an undo never.
     session:
       {name: Pando-Session, in: header, required: true, schema: {type: string}, description: A session's token.}
+    lockTtl:
+      name: ttl
+      in: query
+      schema: {$ref: "#/components/schemas/Duration"}
+      description: >-
+        For how long it stays without a renewal. One above maxSessionTimeout is refused, and one below minSessionTimeout
+        is raised to that.
+    lockToken:
+      name: Pando-Lock
+      in: header
+      schema: {type: string}
+      description: The token that a PUT with `ttl` has returned for this path.
+    lockSession:
+      name: Pando-Session
+      in: header
+      schema: {type: string}
+      description: A session's token, instead of `ttl` and `Pando-Lock`.
     optionalSession:
       name: Pando-Session
       in: header
@@ -1288,6 +1322,12 @@ components:
           description: |
             Of a holder that `pando revoke` would refuse: it is a key, its recipe is unknown, or a Curator LeaderLatch
             may lead or be next in line.
+        token: {type: string, description: "In the reply to PUT with ttl: the secret for the header Pando-Lock."}
+        ttlMs: {type: integer, description: "With ttl or Pando-Lock: the TTL that applies."}
+        safeMs:
+          type: integer
+          description: "Likewise: for how long nobody else gets the lock, counted from when this request was sent."
+        revoked: {type: boolean, description: "In the reply to a renewal: `pando revoke` has asked for its release."}
         warning:
           type: string
           description: "In the reply to PUT: it waited for a contender with another kind of name."
@@ -1554,6 +1594,7 @@ components:
             bad_path: [400]
             bad_acl: [400]
             session_required: [400]
+            bad_token: [400]
             login_failed: [401]
             login_required: [401]
             forbidden: [401, 403]
@@ -1574,6 +1615,7 @@ components:
             incomplete: [409]
             already_applied: [409]
             session_expired: [410]
+            lock_lost: [410]
             history_pruned: [410]
             changed: [412]
             too_large: [413]

@@ -78,6 +78,23 @@ class HttpHolder(Holder):
         self.request("httpAddress", "PUT", "/v1/session", None, self.headers)
 
 
+class OneCallHolder(Holder):
+    """Each reply must promise at least the time for which a holder relies on it."""
+
+    def acquire(self):
+        self.url = "/v1/locks/%s?ttl=%ds" % (self.name, self.timeout)
+        reply = self.checked(self.request("httpAddress", "PUT", self.url, self.name))
+        self.headers = {"Pando-Lock": reply["token"]}
+        return reply["node"]
+
+    def renew(self):
+        self.checked(self.request("httpAddress", "PUT", self.url, None, self.headers))
+
+    def checked(self, reply):
+        assert reply["safeMs"] >= self.timeout * 1000, reply
+        return reply
+
+
 class EtcdHolder(Holder):
     def acquire(self):
         self.lease = self.request("etcdAddress", "POST", "/v3/lease/grant", {"TTL": self.timeout})["ID"]

@@ -24,7 +24,7 @@ import sweep
 import web
 import wires
 import zkwire
-from holders import PORTS, ConsulHolder, EtcdHolder, HttpHolder, ZooKeeperHolder
+from holders import PORTS, ConsulHolder, EtcdHolder, HttpHolder, OneCallHolder, ZooKeeperHolder
 from pandotest import wait_until
 from roaming import Roamer
 from slow_links import SMALL_LOG
@@ -87,7 +87,7 @@ class World(contextlib.ExitStack):
 
     def hold(self, first, members, count, spread=0.2):
         """So many on ZooKeeper's port, and one on each of the others, who begin within `spread` timeouts."""
-        kinds = [ZooKeeperHolder] * count + [HttpHolder, EtcdHolder, ConsulHolder]
+        kinds = [ZooKeeperHolder] * count + [HttpHolder, OneCallHolder, EtcdHolder, ConsulHolder]
         new = [kind("%s%d" % (kind.__name__, len(self.holders) + i), self.timeout, first, list(members),
                     spread * self.timeout * i / len(kinds)) for i, kind in enumerate(kinds)]
         self.holders += new

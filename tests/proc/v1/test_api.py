@@ -10,7 +10,20 @@ import pytest
 
 import httpapi
 import pandotest
-from cases import config, decryption, history, keys, locks, members, nodes, retries, security, sessions, waiting
+from cases import (
+    acquisitions,
+    config,
+    decryption,
+    history,
+    keys,
+    locks,
+    members,
+    nodes,
+    retries,
+    security,
+    sessions,
+    waiting,
+)
 
 pytestmark = [pytest.mark.quick, pytest.mark.threads, pytest.mark.gate(stage="address"),
               pytest.mark.gate(stage="thread")]
@@ -35,7 +48,7 @@ def fixtures(t):
         yield shared
 
 
-@pytest.mark.parametrize("module, case", cases_of(nodes, waiting, sessions, locks, retries, config))
+@pytest.mark.parametrize("module, case", cases_of(nodes, waiting, sessions, locks, acquisitions, retries, config))
 def test_standalone(t, server, module, case):
     case(t, server)
 
@@ -56,13 +69,13 @@ def test_orderly_stop(t, server):
     api = server.api
     holder, waiter = api.session(), api.session()
     api.put("/locks/stop", None, holder)
-    left = [api.begin("PUT", "/locks/stop?wait=10m", None, waiter),
+    left = [api.begin("PUT", "/locks/stop?wait=10m", None, waiter), api.begin("PUT", "/locks/stop?ttl=1m&wait=10m"),
             api.begin("GET", "/nodes/stop?tree&wait=10m&index=%d" % api.get("/nodes/stop?tree").index),
             api.begin("GET", "/nodes/never?wait=10m&index=%d" % api.get("/nodes/never").index)]
     with contextlib.ExitStack() as stack, server.client() as client:
         streams = [stack.enter_context(api.events("/last")) for _ in range(200)]
         t.eq({stream.next() for stream in streams}, {("ready", "/last")}, "a crowd")
-        pandotest.wait_until(lambda: api.get("/locks/stop")["numWaiters"] == 1, "a waiter")
+        pandotest.wait_until(lambda: api.get("/locks/stop")["numWaiters"] == 2, "the waiters")
         client.must("create", "/last")
         t.eq(server.terminate(), 0, "exit status with requests waiting: " + server.stderr()[-3000:])
         t.eq({stream.next() for stream in streams}, {("created", "/last")}, "its last event")

@@ -205,6 +205,23 @@ static int status(struct app *a, const struct call *c)
 
 /* ---- sessions ---- */
 
+static void put_account_json(struct out *o, const struct cons_line *line)
+{
+	if (line->account[0] != '\0') {
+		js_put_str(o, "account", line->account);
+		js_put_bool(o, "oldPassword", line->has_old_password);
+	}
+}
+
+static void end_row(struct out *o, const struct cons_line *line, bool has_accounts)
+{
+	if (has_accounts) {
+		out_str(o, "\t  ");
+		cons_show_account(o, line->account, line->has_old_password);
+	}
+	out_char(o, '\n');
+}
+
 static void session_row(struct out *o, const char *server, const struct cons_line *line, bool has_accounts)
 {
 	char sid[24], when[32] = "";
@@ -219,22 +236,53 @@ static void session_row(struct out *o, const char *server, const struct cons_lin
 		js_put_i64(o, "timeout", line->timeout_ms);
 		js_put_i64(o, "requests", line->received);
 		js_put_str(o, "last", line->last_op);
-		if (line->account[0] != '\0') {
-			js_put_str(o, "account", line->account);
-			js_put_bool(o, "oldPassword", line->has_old_password);
-		}
+		put_account_json(o, line);
 		js_close(o, '}');
 		js_end(o);
 	} else {
 		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10lld\t  %-6s\t %-*s", sid, line->client, when,
 			(long long)line->timeout_ms, (long long)line->received, line->last_op,
 			has_accounts ? 22 : 0, server);
-		if (has_accounts) {
-			out_str(o, "\t  ");
-			cons_show_account(o, line->account, line->has_old_password);
-		}
-		out_char(o, '\n');
+		end_row(o, line, has_accounts);
 	}
+}
+
+/* It has no connection, so no server has it more than another, and nothing is counted. */
+static void http_session_row(struct out *o, const struct cons_line *line, bool has_accounts)
+{
+	char sid[24];
+	snprintf(sid, sizeof sid, "0x%llx", (unsigned long long)line->session_id);
+	if (o->json) {
+		js_open(o, '{');
+		js_put_str(o, "session", sid);
+		js_put_str(o, "client", line->client);
+		js_put_i64(o, "timeout", line->timeout_ms);
+		put_account_json(o, line);
+		js_close(o, '}');
+		js_end(o);
+	} else {
+		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10s\t  %-6s\t %-*s", sid, line->client, "-",
+			(long long)line->timeout_ms, "-", "-", has_accounts ? 22 : 0, "-");
+		end_row(o, line, has_accounts);
+	}
+}
+
+static bool names_accounts(const struct four *list)
+{
+	struct cons_line line;
+	for (size_t at = 0; cons_next(list, &at, &line);)
+		if (*line.account != '\0')
+			return true;
+	return false;
+}
+
+/* The answer of the member that knows most, since one may lag or be older. */
+static const struct four *longest_answer(const struct four *servers, int n)
+{
+	const struct four *longest = servers;
+	for (int i = 1; i < n; i++)
+		longest = servers[i].answer.len > longest->answer.len ? &servers[i] : longest;
+	return longest;
 }
 
 enum { OPT_END = OPT_OWN, OPT_NOW };
@@ -245,13 +293,13 @@ static int sessions(struct app *a, const struct call *c)
 		return end_session(a, call_value(c, OPT_END), call_has(c, OPT_NOW));
 	if (call_has(c, OPT_NOW))
 		return app_fail(a, USAGE, "--now goes with --end ID");
-	struct four *fs;
-	int n, r = four_ask_sessions(a, NULL, &fs, &n);
-	bool has_accounts = false, only_own = false;
+	struct four *fs, *https = NULL;
+	int n, http_n = 0, r = four_ask_sessions(a, NULL, &fs, &n);
+	r = r ?: four_ask_http_sessions(a, fs, &https, &http_n);
+	const struct four *http = r == OK ? longest_answer(https, http_n) : NULL;
+	bool has_accounts = http != NULL && names_accounts(http), only_own = false;
 	for (int i = 0; i < n; i++) {
-		struct cons_line line;
-		for (size_t at = 0; !has_accounts && cons_next(&fs[i], &at, &line);)
-			has_accounts = *line.account != '\0';
+		has_accounts = has_accounts || names_accounts(&fs[i]);
 		only_own |= fs[i].code == WORD_CODE_OWN_SESSIONS;
 	}
 	struct out table = layout_table_begin(&a->out);
@@ -262,14 +310,18 @@ static int sessions(struct app *a, const struct call *c)
 	for (int i = 0; i < n && r != INTERRUPTED; i++) {
 		if (fs[i].answer.len == 0)
 			r = app_fail(a, NO_SERVER, "%s: %s", fs[i].server, fs[i].trouble);
-		struct cons_line line;
-		for (size_t at = 0; cons_next(&fs[i], &at, &line);)
-			if (line.has_session)
-				session_row(&table, fs[i].server, &line, has_accounts);
+		struct cons_line each;
+		for (size_t at = 0; cons_next(&fs[i], &at, &each);)
+			if (each.has_session)
+				session_row(&table, fs[i].server, &each, has_accounts);
 	}
+	struct cons_line line;
+	for (size_t at = 0; http != NULL && cons_next(http, &at, &line);)
+		http_session_row(&table, &line, has_accounts);
 	layout_table_end(&a->out, &table, has_accounts ? "l0 l0 l4 r3 r2 l1 l5 l0" : "l0 l0 l4 r3 r2 l1 l5", true);
 	if (only_own)
 		app_warn(a, "these are only your own sessions; the others need the right m");
+	four_done(https, http_n);
 	four_done(fs, n);
 	return r;
 }
@@ -478,7 +530,7 @@ static const struct cmd cmds[] = {
 	{ "top", "", "live view of servers, request rates and the busiest clients", top_opts, top,
 		CMD_OFFLINE | CMD_VARIES,
 		.example = "pando top -n 1 -d 100ms" },
-	{ "sessions", "", "list connected sessions, or end one", sessions_opts, sessions,
+	{ "sessions", "", "list sessions, or end one", sessions_opts, sessions,
 		CMD_OFFLINE | CMD_READS | CMD_VARIES,
 		.example = "pando sessions" },
 	{ "members", "", "show or change the ensemble's membership", members_opts, members,

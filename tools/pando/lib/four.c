@@ -370,6 +370,23 @@ int four_ask_sessions(struct app *a, const struct four *before, struct four **re
 	return ask(a, "cons", true, before, ret_servers, ret_n) ?: four_repeat_with_login(a, "cons", *ret_servers);
 }
 
+int four_ask_http_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n)
+{
+	int r = four_ask(a, "srvr", before, ret_servers, ret_n);
+	if (r != OK)
+		return r;
+	struct four *versions = *ret_servers;
+	int n = *ret_n;
+	for (int i = 0; i < n; i++) { /* ZooKeeper would log the word as a broken request */
+		char version[100];
+		four_field(&versions[i], "Zookeeper version", version, sizeof version);
+		versions[i].silent |= *version != 0 && strstr(version, "-pando-") == NULL;
+	}
+	r = ask(a, "hses", true, versions, ret_servers, ret_n) ?: four_repeat_with_login(a, "hses", *ret_servers);
+	four_done(versions, n);
+	return r;
+}
+
 int four_repeat_with_login(struct app *a, const char *word, struct four *servers)
 {
 	struct four *again;

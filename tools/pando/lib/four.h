@@ -42,6 +42,8 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 /* Like four_ask, for cons with what the user may see: with its login, if it has one, and without the right m only its
  * own sessions, which its code then says. */
 int four_ask_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n);
+/* The same for hses. Any answer that is not empty has those of the whole ensemble. */
+int four_ask_http_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n);
 /* The addresses that four_ask would ask, for four_done. It asks only if they are of both families. */
 int four_find(struct app *a, struct four **ret_servers, int *ret_n);
 /* Like four_ask, for srvr or mntr. A server that replies only that it is not serving is then asked diag,
