@@ -1,9 +1,10 @@
 /* Load for etcd's gRPC API, for tests/bench/etcd_api.py:
  *
- *     etcd_load put|get|page|fill KEYS CONNECTIONS DEPTH SECONDS PORT...
+ *     etcd_load put|get|page|fill|lock KEYS CONNECTIONS DEPTH SECONDS PORT...
  *
  * Each connection goes to one of the ports on loopback, and keeps DEPTH requests in flight. put and get take a random
- * one of KEYS keys, and page reads 100 from a random one on. fill writes all the keys, whatever SECONDS is. It prints
+ * one of KEYS keys, and page reads 100 from a random one on. fill writes all the keys, whatever SECONDS is. lock gets a
+ * lease, takes a lock that no other connection uses, and revokes the lease, which together count as one. It prints
  * one line of JSON, and fails at a reply that is an error or too short.
  *
  * It shares its CPUs with the servers, so it speaks only as much HTTP/2 as this takes, without a library. */
@@ -33,7 +34,8 @@
 
 enum frame_type { DATA, HEADERS, RST_STREAM = 3, SETTINGS, PING = 6, GOAWAY, WINDOW_UPDATE };
 enum frame_flag { END_STREAM = 1, ACK = 1, END_HEADERS = 4 };
-enum mode { PUT, GET, PAGE, FILL, MODES };
+enum mode { PUT, GET, PAGE, FILL, LOCK, MODES };
+enum lock_step { GRANT, ACQUIRE, REVOKE, LOCK_STEPS };
 
 static const struct {
 	const char *name, *path;
@@ -43,16 +45,23 @@ static const struct {
 	[GET] = { "get", "/etcdserverpb.KV/Range", VALUE_BYTES },
 	[PAGE] = { "page", "/etcdserverpb.KV/Range", (size_t)BATCH * VALUE_BYTES },
 	[FILL] = { "fill", "/etcdserverpb.KV/Txn", BATCH },
+	[LOCK] = { "lock", NULL, 7 },
 };
+
+static const char *const lock_paths[LOCK_STEPS] = { "/etcdserverpb.Lease/LeaseGrant",
+	"/v3lockpb.Lock/Lock", "/etcdserverpb.Lease/LeaseRevoke" };
 
 struct call {
 	uint32_t stream; /* 0 while the slot is free */
 	size_t reply_bytes;
 	double sent_s;
+	enum lock_step step;
+	uint64_t lease;
 };
 
 struct conn {
 	int fd;
+	uint32_t index;
 	struct rt_buf in, out;
 	uint32_t next_stream;
 	int64_t window;    /* that the server has granted */
@@ -62,7 +71,7 @@ struct conn {
 
 static struct {
 	enum mode mode;
-	uint32_t keys, depth, filled, in_flight;
+	uint32_t keys, connections, depth, filled, in_flight;
 	uint64_t done;
 	double end_s, latencies_s[SAMPLES];
 	struct rt_rand rand;
@@ -78,13 +87,17 @@ static double seconds(clockid_t clock)
 
 /* ---- requests ---- */
 
+static void put_varint(struct rt_buf *b, unsigned tag, uint64_t value)
+{
+	rt_buf_char(b, (char)tag);
+	for (; value >= 0x80; value >>= 7)
+		rt_buf_char(b, (char)(value | 0x80));
+	rt_buf_char(b, (char)value);
+}
+
 static void put_field(struct rt_buf *b, unsigned number, const void *bytes, size_t len)
 {
-	rt_buf_char(b, (char)(number << 3 | 2));
-	size_t rest = len;
-	for (; rest >= 0x80; rest >>= 7)
-		rt_buf_char(b, (char)(rest | 0x80));
-	rt_buf_char(b, (char)rest);
+	put_varint(b, number << 3 | 2, len);
 	rt_buf_put(b, bytes, len);
 }
 
@@ -116,14 +129,28 @@ static void put_batch(struct rt_buf *b)
 	}
 }
 
+static void put_lock_step(struct rt_buf *b, const struct conn *c, struct call *call)
+{
+	if (call->step == GRANT) {
+		call->lease = rt_rand_u64(&load.rand) >> 1 | 1;
+		put_varint(b, 1 << 3, 30); /* the TTL */
+	} else if (call->step == ACQUIRE) {
+		uint32_t own = (uint32_t)rt_rand_below(&load.rand, load.keys / load.connections);
+		put_key(b, own * load.connections + c->index);
+	}
+	put_varint(b, call->step == REVOKE ? 1 << 3 : 2 << 3, call->lease);
+}
+
 /* The next gRPC message, in load.message. */
-static void make_message(void)
+static void make_message(const struct conn *c, struct call *call)
 {
 	struct rt_buf *b = &load.message;
 	rt_buf_clear(b);
 	rt_buf_put(b, "\0\0\0\0", 5);
 	if (load.mode == FILL)
 		put_batch(b);
+	else if (load.mode == LOCK)
+		put_lock_step(b, c, call);
 	else
 		put_key(b, (uint32_t)rt_rand_below(
 				   &load.rand, load.keys - (load.mode == PAGE ? BATCH - 1 : 0)));
@@ -158,6 +185,16 @@ static void put_headers(struct conn *c, uint32_t stream)
 	put_frame(c, HEADERS, END_HEADERS, stream, block, strlen(block));
 }
 
+/* The same with a path that changes, and so stays out of the table. */
+static void put_lock_headers(struct conn *c, uint32_t stream, const char *path)
+{
+	char block[200];
+	snprintf(block, sizeof block, "\x83\x86\x04%c%s%s", (int)strlen(path), path,
+		stream == 1 ? "\x41\011127.0.0.1\x5f\020application/grpc\x40\002te\010trailers"
+			    : "\xc0\xbf\xbe");
+	put_frame(c, HEADERS, END_HEADERS, stream, block, strlen(block));
+}
+
 static bool wants_more(double now_s)
 {
 	return load.mode == FILL ? load.filled < load.keys : now_s < load.end_s;
@@ -165,15 +202,20 @@ static bool wants_more(double now_s)
 
 static void start_calls(struct conn *c, double now_s)
 {
-	for (uint32_t i = 0; i < load.depth && wants_more(now_s); i++) {
-		if (c->calls[i].stream != 0)
+	for (struct call *call = c->calls; call < c->calls + load.depth; call++) {
+		if (call->stream != 0 || (call->step == GRANT && !wants_more(now_s)))
 			continue;
-		make_message();
+		make_message(c, call);
 		if ((int64_t)load.message.len > c->window)
 			return;
 		c->window -= (int64_t)load.message.len;
-		c->calls[i] = (struct call){ .stream = c->next_stream, .sent_s = now_s };
-		put_headers(c, c->next_stream);
+		call->stream = c->next_stream;
+		call->reply_bytes = 0;
+		call->sent_s = call->step == GRANT ? now_s : call->sent_s;
+		if (load.mode == LOCK)
+			put_lock_headers(c, c->next_stream, lock_paths[call->step]);
+		else
+			put_headers(c, c->next_stream);
 		put_frame(c, DATA, END_STREAM, c->next_stream, load.message.p, load.message.len);
 		c->next_stream += 2;
 		load.filled += BATCH;
@@ -202,7 +244,9 @@ static void take_reply(struct conn *c, uint32_t stream, size_t data_bytes, bool 
 	/* An error has no message. */
 	if (call->reply_bytes < modes[load.mode].reply_bytes)
 		errx(1, "a reply has only %zu bytes", call->reply_bytes);
-	load.latencies_s[load.done++ % SAMPLES] = now_s - call->sent_s;
+	call->step = load.mode == LOCK ? (call->step + 1) % LOCK_STEPS : GRANT;
+	if (call->step == GRANT)
+		load.latencies_s[load.done++ % SAMPLES] = now_s - call->sent_s;
 	load.in_flight--;
 	call->stream = 0;
 }
@@ -307,10 +351,10 @@ int main(int argc, char **argv)
 {
 	static struct conn conns[CONNECTIONS_MAX];
 	if (argc < 7)
-		errx(2, "usage: etcd_load put|get|page|fill KEYS CONNECTIONS DEPTH SECONDS PORT...");
+		errx(2, "usage: etcd_load put|get|page|fill|lock KEYS CONNECTIONS DEPTH SECONDS PORT...");
 	while (load.mode < MODES && strcmp(argv[1], modes[load.mode].name) != 0)
 		load.mode++;
-	uint32_t count = (uint32_t)strtoul(argv[3], NULL, 10);
+	uint32_t count = load.connections = (uint32_t)strtoul(argv[3], NULL, 10);
 	load.keys = (uint32_t)strtoul(argv[2], NULL, 10);
 	load.depth = (uint32_t)strtoul(argv[4], NULL, 10);
 	if (load.mode == MODES || load.keys < BATCH || count - 1 >= CONNECTIONS_MAX ||
@@ -321,8 +365,10 @@ int main(int argc, char **argv)
 	rt_buf_init(&load.message, 1 << 16);
 	rt_buf_init(&load.put, 1 << 16);
 	rt_buf_init(&load.op, 1 << 16);
-	for (uint32_t i = 0; i < count; i++)
+	for (uint32_t i = 0; i < count; i++) {
 		open_conn(&conns[i], argv[6 + i % (uint32_t)(argc - 6)]);
+		conns[i].index = i;
+	}
 
 	double begun_s = seconds(CLOCK_MONOTONIC);
 	load.end_s = begun_s + strtod(argv[5], NULL);
