@@ -173,6 +173,7 @@ pando_sources = files(
   'pando/lib/wire/raw_login.c',
   'pando/lib/wire/word_session.c',
   'pando/locks/census.c',
+  'pando/locks/contention.c',
   'pando/locks/cmd_grant.c',
   'pando/locks/cmd_together.c',
   'pando/locks/held_since.c',

@@ -7,6 +7,7 @@
 #define PANDO_PAST_H
 
 #include "common/history/node_class.h"
+#include "common/locks/lock_guess.h"
 #include "common/text/path.h"
 #include "pando/history_types.h"
 #include "schema/runtime/rt_buf.h"
@@ -118,6 +119,9 @@ bool past_is_contender(const char *path);
 
 /* Whether the node is ephemeral and sequential, with a name of no known recipe. */
 bool past_is_foreign_contender(const struct pando_past_node *node);
+
+/* What lock_classify says of a node outside the keyspaces. */
+enum lock_guess past_classify(const struct pando_past_node *node);
 
 /* Whether the node is a contender of etcd's locks and elections: a leased key that is named by its lease's id. */
 bool past_is_key_contender(const char *path, const struct pando_stat *stat);

@@ -113,13 +113,18 @@ size_t past_hidden_contenders(const struct pando_past_node *const *nodes, size_t
 	return hidden;
 }
 
-bool past_is_foreign_contender(const struct pando_past_node *node)
+enum lock_guess past_classify(const struct pando_past_node *node)
 {
 	/* The parent's counter is not known here, but it is seldom ahead of the zxid. */
 	int bound = node->stat->czxid < INT32_MAX ? (int)node->stat->czxid : INT32_MAX;
 	return lock_classify((struct lock_node){ .path = node->path,
-		       .is_ephemeral = node->stat->ephemeral_owner != 0,
-		       .cversion = bound }) == LOCK_GUESS_RECIPE;
+		.is_ephemeral = node->stat->ephemeral_owner != 0,
+		.cversion = bound });
+}
+
+bool past_is_foreign_contender(const struct pando_past_node *node)
+{
+	return past_classify(node) == LOCK_GUESS_RECIPE;
 }
 
 static bool is_leases_of(const char *lock, struct rt_slice path)

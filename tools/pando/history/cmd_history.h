@@ -34,12 +34,16 @@ struct lock_history {
 	const struct pando_change **changes;
 	struct past_tenure *tenures;
 	size_t count;
+	struct past_tenure
+		*gave_up; /* among the newest changes, in the order in which they joined */
+	size_t gave_up_count;
 	bool incomplete; /* the caller may not read every contender */
 };
 /* Loads the contenders as of `zxid`, when the node had child_count children. Always call lock_history_done. */
 [[nodiscard]] int lock_history_load(
 	struct app *a, const char *path, int64_t zxid, int child_count, struct lock_history *ret);
-/* Prints the current contenders, and at most `limit` tenures that have ended. In JSON that is the key "tenures". */
+/* Prints the current contenders, at most `limit` tenures that have ended, and as many contenders that gave up. In JSON
+ * those are the keys "tenures" and "gaveUp". */
 void lock_history_show(struct app *a, const struct lock_history *lock, int64_t limit);
 void lock_history_done(struct lock_history *lock);
 

@@ -9,6 +9,16 @@ enum { PROBE_CHANGES = 100, PROBE_CHILDREN = 1000, NAME_SHOWN = 80, CHANGES_READ
 
 /* ---- Loading ---- */
 
+static bool has_given_up(const struct past_tenure *t) { return !t->held && t->ended != NULL; }
+
+static void keep_those_who_gave_up(struct lock_history *lock)
+{
+	lock->gave_up = rt_calloc(lock->count + 1, sizeof *lock->gave_up);
+	for (size_t i = 0; i < lock->count; i++)
+		if (has_given_up(&lock->tenures[i]))
+			lock->gave_up[lock->gave_up_count++] = lock->tenures[i];
+}
+
 /* Replays the newest changes of the children, with no zxid cut in two. A standby that keeps giving up would fill that
  * window, so its changes make space for older ones. */
 static int load_tenures(
@@ -30,6 +40,8 @@ static int load_tenures(
 		rt_free(lock->tenures);
 		lock->tenures = past_tenures(
 			path, lock->changes, whole, now->nodes, now->count, &lock->count);
+		if (lock->gave_up == NULL)
+			keep_those_who_gave_up(lock);
 		count = past_drop_requeues(newest, count, lock->tenures, lock->count);
 	} while (change != NULL && count < PAST_TENURE_CHANGES_MAX / 2 && read < CHANGES_READ_MAX);
 	*ret_has_semaphore = past_shows_semaphore(path, newest, count, now->nodes, now->count);
@@ -127,6 +139,7 @@ int lock_history_load(
 void lock_history_done(struct lock_history *lock)
 {
 	rt_free(lock->tenures);
+	rt_free(lock->gave_up);
 	rt_free(lock->changes);
 	history_state_done(&lock->children);
 	history_pages_done(&lock->pages);
@@ -226,6 +239,54 @@ static void show_tenure(struct out *o, const struct past_tenure *t, const struct
 	show_change(o, t->ended);
 }
 
+static void show_giving_up(
+	struct out *o, const struct past_tenure *t, const struct lease_name *lease)
+{
+	show_contender(o, t, lease);
+	out_str(o, " gave up");
+	if (t->joined != NULL) {
+		out_str(o, " after ");
+		past_put_duration(&o->buf, t->ended->time_ms - t->joined->time_ms);
+	}
+	out_char(o, '\n');
+	layout_wrap(o, LAYOUT_INDENT);
+	show_change(o, t->ended);
+}
+
+static void show_one(struct app *a, struct leases *leases, const struct past_tenure *t)
+{
+	struct lease_name lease = { 0 };
+	bool is_key = past_looks_leased(t->path, t->session_id);
+	if (is_key)
+		lease = lease_name_of(
+			a, leases, t->path, t->session_id, t->ended != NULL ? t->ended->zxid : 0);
+	if (a->out.json)
+		contender_json(&a->out, t, is_key ? &lease : NULL);
+	else
+		(has_given_up(t) ? show_giving_up : show_tenure)(
+			&a->out, t, is_key ? &lease : NULL);
+}
+
+static void show_those_who_gave_up(
+	struct app *a, struct leases *leases, const struct lock_history *lock, int64_t limit)
+{
+	struct out *o = &a->out;
+	size_t count = lock->gave_up_count,
+	       first = count > (size_t)limit ? count - (size_t)limit : 0;
+	if (o->json) {
+		js_key(o, "gaveUp");
+		js_open(o, '[');
+	} else if (first > 0) {
+		out_fmt(o, "\nThe last %zu of %zu who gave up:\n", count - first, count);
+	} else if (count > 0) {
+		out_str(o, "\nThose who gave up:\n");
+	}
+	for (size_t i = first; i < count; i++)
+		show_one(a, leases, &lock->gave_up[i]);
+	if (o->json)
+		js_close(o, ']');
+}
+
 void lock_history_show(struct app *a, const struct lock_history *lock, int64_t limit)
 {
 	struct out *o = &a->out;
@@ -248,16 +309,12 @@ void lock_history_show(struct app *a, const struct lock_history *lock, int64_t l
 			continue;
 		if (!o->json && !t->held && waiting++ >= limit)
 			continue;
-		struct lease_name lease = { 0 };
-		bool is_key = past_looks_leased(t->path, t->session_id);
-		if (is_key)
-			lease = lease_name_of(a, &leases, t->path, t->session_id,
-				t->ended != NULL ? t->ended->zxid : 0);
-		(o->json ? contender_json : show_tenure)(o, t, is_key ? &lease : NULL);
+		show_one(a, &leases, t);
 	}
-	leases_done(&leases);
 	if (o->json)
 		js_close(o, ']');
 	else if (waiting > limit)
 		out_fmt(o, "(%lld more are waiting)\n", (long long)(waiting - limit));
+	show_those_who_gave_up(a, &leases, lock, limit);
+	leases_done(&leases);
 }

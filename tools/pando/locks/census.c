@@ -20,6 +20,7 @@
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/walk_auto.h"
 #include "tools/pando/lib/tree/write_rules.h"
+#include "tools/pando/locks/contention.h"
 #include "tools/pando/locks/hold.h"
 #include "tools/pando/locks/lock_view.h"
 
@@ -453,6 +454,9 @@ static int check_options(struct app *a, const struct call *c, int64_t *ret_longe
 	if (call_has(c, 'm') && (a->out.json || longer != NULL))
 		return app_fail(
 			a, USAGE, "--metrics cannot be combined with -o json or --held-longer");
+	if (call_has(c, OPT_SINCE) && (call_has(c, 'm') || longer != NULL))
+		return app_fail(
+			a, USAGE, "--since cannot be combined with --metrics or --held-longer");
 	if (call_has(c, 'm') && !utf8_valid(top, strlen(top)))
 		return app_fail(a, USAGE, "%s: a metric's label must be UTF-8", top);
 	if (longer != NULL && !duration_parse(longer, 1000, ret_longer_ms))
@@ -468,6 +472,8 @@ int census_run(struct app *a, const struct call *c)
 	int r = check_options(a, c, &longer_ms);
 	if (r != OK)
 		return r;
+	if (call_has(c, OPT_SINCE))
+		return contention_run(a, top, call_value(c, OPT_SINCE));
 	/* An alert must not fire because the last lock has taken its directory with it. */
 	struct search s = { .reads_all = call_has(c, 'a'),
 		.may_miss = call_has(c, 'm') || longer_ms >= 0 };

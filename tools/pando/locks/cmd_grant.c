@@ -264,6 +264,7 @@ static const struct opt locks_opts[] = {
 	{ 'a', "all", NULL, "search every node, also in a large subtree" },
 	{ OPT_HELD_LONGER, "held-longer", "TIME",
 		"list only locks held for longer, and exit with 11 if there are any" },
+	{ OPT_SINCE, "since", "POINT", "rank the locks by how long they were waited for since then" },
 	{ 'm', "metrics", NULL, "print a summary of the subtree's locks for Prometheus" },
 	{ 0 },
 };

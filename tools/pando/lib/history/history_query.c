@@ -553,14 +553,23 @@ static int cross(struct app *a, const struct history_scan *scan, struct question
 	return gap ? fail_gap(a, scan->page->gaps[0]) : fail_question(a, q);
 }
 
+/* A query that can be sent ahead, since it needs no previous page. */
+static struct pando_history_query older_than_page(const struct history_scan *scan)
+{
+	struct pando_history_query query = scan->query;
+	query.to = scan->page->next;
+	return query;
+}
+
 /* Fetches the next page, or sets *ret_ended if there is none. */
 static int next_page(struct app *a, struct history_scan *scan, bool *ret_ended)
 {
-	struct pando_history_query query = scan->query;
+	bool is_ahead = scan->reads_ahead && scan->page != NULL;
+	struct pando_history_query query = is_ahead ? older_than_page(scan) : scan->query;
 	struct question q = { .kind = ASK_CHANGES, .query = &query };
 	enum pando_history_stop stop = scan->page != NULL ? scan->page->stop : PANDO_STOP_MORE;
 	query.size = sizeof query;
-	query.previous = scan->page;
+	query.previous = is_ahead ? NULL : scan->page;
 	query.wait_ms = scan->follow && stop == PANDO_STOP_END ? FOLLOW_WAIT_MS : 0;
 	int r = OK;
 	if (scan->is_local)
@@ -588,6 +597,12 @@ static int next_page(struct app *a, struct history_scan *scan, bool *ret_ended)
 	scan->page = q.history;
 	scan->hidden += q.history->hidden_count;
 	scan->at = 0;
+	if (scan->reads_ahead && scan->page->stop == PANDO_STOP_MORE) {
+		history_prefetch(a, older_than_page(scan), false);
+		r = app_turn(a, 0, -1); /* sends it */
+		if (r != OK)
+			return app_stop_error(a, r);
+	}
 	return check_size(a, scan->keep);
 }
 

@@ -48,7 +48,10 @@ struct history_scan {
 	bool optional;      /* end, instead of failing, if the range begins outside the history */
 	bool may_be_denied; /* likewise if the caller may not read the path; there is no page then */
 	bool is_local; /* with `optional`: ask no other member, since the command is using a->other */
-	bool follow;   /* wait for new changes instead of ending */
+	/* With is_local and PANDO_NEWEST_FIRST: have the server make a page while the one before is being read. Call
+	 * history_prefetch_done afterwards. */
+	bool reads_ahead;
+	bool follow;                /* wait for new changes instead of ending */
 	bool is_denied;             /* it has ended because the caller may not read the path */
 	size_t hidden;              /* changes so far that the caller may not read */
 	struct pando_history *page; /* the latest; after the end its `stop` says why */
