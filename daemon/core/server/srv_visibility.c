@@ -11,11 +11,15 @@ struct visibility visibility_begin(
 	return k;
 }
 
+const struct znode *visibility_node_now(const struct state *view, struct rt_slice path)
+{
+	return state_find(view, path) ?: state_find_nearest(view, path);
+}
+
 bool visibility_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
 	uint32_t right, struct rt_slice path)
 {
-	const struct znode *n = state_find(view, path);
-	n = n != NULL ? n : state_find_nearest(view, path);
+	const struct znode *n = visibility_node_now(view, path);
 	return n != NULL && conn_may(s, c, right, path, state_acl(view, n));
 }
 

@@ -47,7 +47,9 @@ void visibility_add_unknown_roles(struct visibility *k);
 /* The verdict on the evidence so far. top_len is the length of the path that the caller asked about. */
 enum visibility_verdict visibility_verdict(const struct visibility *k, uint32_t top_len);
 
-/* Whether the right is granted by today's roles, and by the znode at the path or else its nearest ancestor. */
+/* The znode at the path, or else its nearest ancestor. NULL for a path that does not begin at the root. */
+const struct znode *visibility_node_now(const struct state *view, struct rt_slice path);
+/* Whether the right is granted by today's roles, and by that znode. */
 bool visibility_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
 	uint32_t right, struct rt_slice path);
 

@@ -63,11 +63,18 @@ static bool had_role(const struct viewer *v, uint32_t right, struct rt_slice pat
 	return access_begin(&v->then, right, path).roles != POLICY_REFUSED;
 }
 
-bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl)
+/* `now` is the live node whose ACL applies to the path. */
+static bool may_then_and_now(const struct viewer *v, uint32_t right, struct rt_slice path,
+	struct rt_vec acl, const struct znode *now)
 {
 	return (v->revoked & right) == 0 && had_role(v, right, path) &&
-	       conn_may(v->s, v->c, right, path, recorded(acl)) &&
-	       visibility_permits_now(v->s, v->c, v->view, right, path);
+	       conn_may(v->s, v->c, right, path, recorded(acl)) && now != NULL &&
+	       conn_may(v->s, v->c, right, path, state_acl(v->view, now));
+}
+
+bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl)
+{
+	return may_then_and_now(v, right, path, acl, visibility_node_now(v->view, path));
 }
 
 struct rt_vec viewer_acl(
@@ -130,11 +137,11 @@ int32_t history_filter_status(struct srv *s, struct srv_conn *c, const struct st
 
 /* ---- changes ---- */
 
-static bool may_for_node(
-	const struct viewer *v, uint32_t right, const struct wire_history_change *c)
+static bool may_for_node(const struct viewer *v, uint32_t right,
+	const struct wire_history_change *c, const struct znode *now)
 {
 	const struct wire_history_version *any = c->before.exists ? &c->before : &c->after;
-	return viewer_may(v, right, c->path, any->acl) &&
+	return may_then_and_now(v, right, c->path, any->acl, now) &&
 	       (c->kind != WIRE_HISTORY_KIND_ACL ||
 		       conn_may(v->s, v->c, right, c->path, recorded(c->after.acl)));
 }
@@ -230,9 +237,10 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 	struct rt_slice root = rt_slice_str("/");
 	bool is_admin;
 	if (c->kind <= WIRE_HISTORY_KIND_ACL) {
-		if (!may_for_node(v, WIRE_PERM_READ, c))
+		const struct znode *now = visibility_node_now(v->view, c->path);
+		if (!may_for_node(v, WIRE_PERM_READ, c, now))
 			return false;
-		is_admin = may_for_node(v, WIRE_PERM_ADMIN, c);
+		is_admin = may_for_node(v, WIRE_PERM_ADMIN, c, now);
 		if (hides_data(v, c->path, c->before.data) ||
 			hides_data(v, c->path, c->after.data)) {
 			c->before.data = c->after.data = (struct rt_slice){ 0 };
