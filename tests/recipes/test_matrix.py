@@ -193,18 +193,25 @@ def server(t):
         yield server
 
 
-def test_many_adds(t, server):
-    def run(clients):
-        path, before = "/adds%d" % clients, received(server)
-        adders = [subprocess.Popen([CYCLE, server.hosts, "many-adds", path], stdout=subprocess.PIPE)
-                  for _ in range(clients)]
-        t.eq({adder.communicate(timeout=PATIENCE)[0] for adder in adders}, {b"OK\n"}, "their results")
-        with server.client() as c:
-            t.eq(int(c.must("get", path)[0]), 300 * clients, "the sum")
-        return (received(server) - before) / (300 * clients)
+def requests_per_add(t, server, path, clients):
+    before = received(server)
+    adders = [subprocess.Popen([CYCLE, server.hosts, "many-adds", path], stdout=subprocess.PIPE)
+              for _ in range(clients)]
+    t.eq({adder.communicate(timeout=PATIENCE)[0] for adder in adders}, {b"OK\n"}, "their results")
+    with server.client() as c:
+        t.eq(int(c.must("get", path)[0]), 300 * clients, "the sum")
+    return (received(server) - before) / (300 * clients)
 
-    t.ok(run(1) < 2.1, "one client takes two requests for an add")
-    t.ok(run(10) < 8, "ten clients take few more")
+
+def test_many_adds(t, server):
+    t.ok(requests_per_add(t, server, "/adds1", 1) < 2.1, "one client takes two requests for an add")
+    requests_per_add(t, server, "/adds10", 10)
+
+
+@pytest.mark.long
+def test_adders_back_off(t, server):
+    """It needs a machine that is not busy: a pause is at most 50 ms, however long an attempt takes."""
+    t.ok(requests_per_add(t, server, "/backoff", 10) < 8, "ten clients take few more requests than one")
 
 
 def on_a_full_server(cell):
