@@ -40,6 +40,15 @@ static void value(struct rt_slice input)
 		ASSERT(strcasecmp(text, (const char *)again.p) == 0);
 		rt_buf_done(&again);
 	}
+	struct api_lock_token lock_token;
+	if (api_parse_lock_token(text, &lock_token)) {
+		struct rt_buf again = { .max = SIZE_MAX };
+		api_format_lock_token(&again, &lock_token);
+		rt_buf_char(&again, '\0');
+		ASSERT(strcasecmp(text, (const char *)again.p) == 0 &&
+			!api_parse_token(text, &token));
+		rt_buf_done(&again);
+	}
 	struct rt_buf cursor;
 	rt_buf_init(&cursor, SIZE_MAX);
 	ASSERT(!api_parse_cursor(text, &n, &cursor) || (n >= 0 && cursor.len > 0));

@@ -139,6 +139,20 @@ class Http:
         self.api.delete(c.recipe.split("?")[0] + c.path, c.session)
 
 
+class OneCall(Http):
+    recipes = ("/locks?ttl=10m",)
+
+    def take(self, c):
+        def wait(waiting):
+            c.token = {"Pando-Lock": waiting.reply()["token"]}
+            c.granted.set()
+        c.session = None
+        threading.Thread(target=wait, args=[self.request(c, "10m")], daemon=True).start()
+
+    def drop(self, c):
+        self.api.delete("/locks" + c.path, c.token)
+
+
 class World(contextlib.ExitStack):
     def __init__(self, runner, newest):
         super().__init__()
@@ -155,7 +169,8 @@ class World(contextlib.ExitStack):
             self.rivals["go-zookeeper"] = self.enter_context(
                 Rival([registries.fetch("go-zookeeper") / "zk_rival", server.hosts], ["Lock"]))
             self.rivals["the last release"] = Command(server, releases.tool(runner))
-        self.ours = [(library, recipe) for library in (self.command, self.http) for recipe in library.recipes]
+        self.ours = [(library, recipe) for library in (self.command, self.http, OneCall(server))
+                     for recipe in library.recipes]
 
     def nodes(self, path):
         return sorted(self.client.call("children", path).value or (), key=lambda name: name[-10:])
@@ -171,8 +186,8 @@ class World(contextlib.ExitStack):
         name, = until("the node of %s" % c, lambda: set(self.nodes(path)) - set(ahead))
         c.node = path + "/" + name
         session = self.client.must("exists", c.node).owner
-        until("the decision of %s" % c, lambda: c.holds or (library is self.http and ahead) or has_failed(c) or
-              any(path + "/" + name in self.watched_by(session) for name in ahead))
+        until("the decision of %s" % c, lambda: c.holds or (isinstance(library, Http) and ahead) or
+              has_failed(c) or any(path + "/" + name in self.watched_by(session) for name in ahead))
         return c
 
 

@@ -140,7 +140,7 @@ def test_a_refusal_has_a_code(t):
     s = TeamServer(t)
     with s.server:
         s.run("access close")
-        for word in "dump", "cons", "oldp":
+        for word in "dump", "cons", "hses", "oldp":
             t.eq(s.server.word(word).splitlines()[1], "Code: no-right", word)
 
 
@@ -290,6 +290,29 @@ def test_the_guide_twice(t):
         subprocess.run(["sh", "-c", script, TOOL], cwd=s.server.folder, capture_output=True, check=False)
         kept = pathlib.Path(s.server.folder, "shop.password").read_text(encoding="utf-8")
         s.run("whoami", "user", who="shop:" + kept.strip())
+
+
+def test_locks_in_one_call(t):
+    s = TeamServer(t)
+    with s.server:
+        a, b = s.team("a"), s.team("b")
+        s.run("access close")
+        s.run("access limit a sessions 2")
+
+        def put(who, path):
+            return s.http.request("PUT", f"/v1/locks/{path}?ttl=40s", basic(who))
+
+        def listed(who):
+            rows = [json.loads(row) for row in s.run("-o json sessions", who=who).splitlines() if '"http"' in row]
+            return {(row["session"], row["account"]) for row in rows}
+        t.eq([put(a, "b/lock").status, put(None, "a/lock").status], [403, 401], "another's lock")
+        own, other = put(a, "a/locks/1").json, put(b, "b/lock").json
+        t.eq([put(a, "a/locks/1").status for _ in range(3)], [409] * 3, "requests that fail take up no session")
+        t.eq(listed("root:secret"), {(own["session"], "a"), (other["session"], "b")}, "all sessions")
+        t.eq(listed(b), {(other["session"], "b")}, "a team's own")
+        t.eq([put(a, "a/locks/" + name).status for name in "23"], [200, 503], "each lock counts against the limit")
+        s.run("locks --since 1h /a", who=b, status=7)
+        s.run("locks --since 1h /b", "/b/lock", who=b)
 
 
 def test_http_sessions(t):
