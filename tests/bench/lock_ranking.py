@@ -49,7 +49,8 @@ def main() -> None:
             figures.settle([server])
             found = run.host.once(lambda turns=turns: rank(run, server, turns * LOCKS))
             run.add("ranking", str(turns), found)
-            body.append([f"{turns * LOCKS:,}", figures.amount(found["seconds"], "s"), figures.amount(found["mb"], "MB")])
+            body.append([f"{turns * LOCKS:,}", figures.amount(found["seconds"], "s"),
+                         figures.amount(found["mb"], "MB")])
     run.finish(figures.markdown(["Acquisitions", "Time", "Memory of the command"], body))
 
 

@@ -532,8 +532,8 @@ static void create_own(struct lock_call *lock)
 			     !call->api->tree.glance(call->api->tree.arg, call->path).exists;
 	if (lock->with_parents)
 		API_PUT(call_body(call), create_parents_request,
-			.node = { node_of(lock), id, acl, flags }, .parent_data = rt_slice_str(""),
-			.parent_acl = acl,
+			.node = { node_of(lock), id, acl, flags, 0 },
+			.parent_data = rt_slice_str(""), .parent_acl = acl,
 			.parent_flags = has_container(lock) ? WIRE_CREATE_MODE_CONTAINER : 0);
 	else
 		API_PUT(call_body(call), create_request, node_of(lock), id, acl, flags);
