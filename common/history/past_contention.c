@@ -104,6 +104,8 @@ static void settle(struct past_contention *all, struct lock *lock)
 		} else if (standing != LOCK_HOLDS && c->ended_ms != NOT_ENDED) {
 			lock->use.gave_up++;
 			lock->use.gave_up_ms += c->ended_ms - c->joined_ms;
+		} else if (standing != LOCK_HOLDS) {
+			durations_add(&lock->use.waits, all->now_ms - c->joined_ms);
 		}
 		c->holds = standing == LOCK_HOLDS;
 		c->is_new = false;
@@ -196,9 +198,9 @@ static struct lock *lock_of(
 		ret->joined_ms = NO_QUEUE;
 	} else if (node->key_role == PANDO_ROLE_NONE) {
 		guess = past_classify(node);
-		if (guess == LOCK_NONE)
-			return NULL;
 		ret->place = rc_contender_of(node->path, LOCK_ANY_COUNTER);
+		if (guess == LOCK_NONE || (guess != LOCK_CERTAIN && ret->place.mark == RC_LEASE))
+			return NULL;
 		ret->place.name = NULL;
 		len = lock_path_len(node->path);
 	} else if (!is_etcds_contender(node)) {
@@ -226,6 +228,7 @@ void past_contention_take_node(struct past_contention *all, const struct pando_p
 {
 	struct contender c;
 	struct lock *lock;
+	all->zxid = 0; /* so that the next change settles it, also after another subtree's scan */
 	if (node->unreadable && past_is_contender(node->path)) {
 		lock = find_or_add(all, node->path, parent_len(node->path));
 		lock->is_lock = true;
@@ -329,7 +332,8 @@ struct past_lock_use **past_contention_rank(struct past_contention *all, size_t 
 			lock->is_key ? find(all, lock->path, parent_len(lock->path)) : NULL;
 		use->doubts |= directory != NULL ? directory->use.doubts & PAST_FOLDED : 0;
 		if (lock->is_lock && !is_gate(all, lock) &&
-			(use->holds.count > 0 || use->gave_up > 0 || use->doubts != 0))
+			(use->holds.count > 0 || use->waits.count > 0 || use->gave_up > 0 ||
+				use->doubts != 0))
 			all->ranked[count++] = use;
 	}
 	qsort((void *)all->ranked, count, sizeof *all->ranked, by_contention);

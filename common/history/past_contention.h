@@ -19,8 +19,8 @@ enum past_doubt {
 
 struct past_lock_use {
 	const char *path;
-	/* One of each for an acquisition, but no waits for a lock of Consul's, which has no queue. A hold that has not
-	 * ended counts up to the start of the scan. */
+	/* One of each for an acquisition, but no waits for a lock of Consul's, which has no queue. A hold or a wait that
+	 * has not ended counts up to the start of the scan. */
 	struct durations waits, holds;
 	int64_t gave_up,
 		gave_up_ms; /* how many left without the lock, and how long they had waited in all */
@@ -32,11 +32,11 @@ struct past_contention;
 
 /* `now_ms` is the time at the start of the scan. The result is for past_contention_free. */
 struct past_contention *past_contention_new(int64_t now_ms);
-/* Takes each node of the subtree at the start, in any order. */
+/* Takes each node of the subtree at the start, in any order. Another subtree may follow the changes. */
 void past_contention_take_node(struct past_contention *all, const struct pando_past_node *node);
 /* Then takes each change, newest first, as read with PANDO_PARTIAL, PANDO_WITH_KEYS and PANDO_WITH_CONTENDERS. */
 void past_contention_undo(struct past_contention *all, const struct pando_change *change);
-/* Ends the scan, and returns the locks that were acquired or given up or have doubts, with the longest total wait
+/* Ends the scan, and returns the locks that were acquired or waited for or have doubts, with the longest total wait
  * first. They belong to `all`. */
 struct past_lock_use **past_contention_rank(struct past_contention *all, size_t *ret_count);
 void past_contention_free(struct past_contention *all);

@@ -99,9 +99,12 @@ bool lock_is_named_by_recipe(const char *contender)
 	return lock_classify_listed(contender, true) == LOCK_CERTAIN;
 }
 
-bool lock_is_timed(const char *holder, bool has_recipe)
+bool lock_is_timed(const char *holder, bool has_recipe, bool has_session)
 {
 	const char *name = name_of(holder);
+	if (!has_session &&
+		rc_place_of(name).mark == RC_LEASE) /* no library makes those persistent */
+		return false;
 	bool leads = rc_place_of(name).family == RC_LATCH ||
 		     strstr(name, RC_ELECTION_INFIX) != NULL;
 	return has_recipe && !leads && rc_slot_of(name) < 0;

@@ -222,13 +222,6 @@ static void fail_as_holder(struct call *call, struct http_error error)
 	call_fail(call, as_lost_lock(error));
 }
 
-/* Its node has been deleted, so the session has nothing left to do. */
-static void fail_lost(struct call *call)
-{
-	call->before_failure = close_and_fail;
-	call_fail_with(call, ZK_SESSION_EXPIRED);
-}
-
 /* `revoke` writes over the holder's name, and puts that back after a few seconds, which may all lie between two
  * renewals. Nothing else writes the same name again, so the version keeps the request for as long as the node lives. */
 static bool is_revoked(
@@ -244,7 +237,7 @@ static void on_node_read(struct call *call, struct reply *reply)
 	struct token_call *self = token_call_of(call);
 	struct wire_get_data_response node;
 	if (reply->err == ZK_NO_NODE) {
-		fail_lost(call);
+		call_fail_with(call, ZK_SESSION_EXPIRED);
 	} else if (call_expect_ok(call, reply)) {
 		API_DECODE(reply, get_data_response, &node);
 		enum rc_mark mark = rc_place_of(self->node).mark;
@@ -255,6 +248,13 @@ static void on_node_read(struct call *call, struct reply *reply)
 	}
 }
 
+/* The listing has only what the caller may read, so it proves nothing that would justify closing the session. */
+static void on_line_read(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_NO_NODE || call_expect_ok(call, reply))
+		call_fail_with(call, ZK_SESSION_EXPIRED);
+}
+
 static void on_nodes_listed(struct call *call, struct reply *reply)
 {
 	struct wire_get_ephemerals_response own;
@@ -262,7 +262,7 @@ static void on_nodes_listed(struct call *call, struct reply *reply)
 		return;
 	API_DECODE(reply, get_ephemerals_response, &own);
 	if (own.ephemerals.count == 0) {
-		fail_lost(call);
+		line_read_page(call, RC_EXCLUSIVE, (struct rt_slice){ 0 }, 1, on_line_read);
 		return;
 	}
 	struct rt_reader paths = rt_reader_of_vec(own.ephemerals);

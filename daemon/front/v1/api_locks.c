@@ -211,7 +211,12 @@ static bool is_timed(struct show_call *show)
 	bool has_recipe = false;
 	for (size_t i = 0; !has_recipe && i < view->line.count; i++)
 		has_recipe = lock_is_named_by_recipe(show_path_of(show, i));
-	return lock_is_timed(show_path_of(show, view->listed[0].place), has_recipe);
+	const struct wire_stat holder = show_node_of(show, 0).stat;
+	const struct wire_stat waiter = show_node_of(
+		show, view->listed_count > view->listed_holders ? view->listed_holders : 0)
+						.stat;
+	return lock_is_timed(show_path_of(show, view->listed[0].place), has_recipe,
+		api_owner_of(&holder) != 0 || api_owner_of(&waiter) != 0);
 }
 
 static void time_lock(struct call *call)
@@ -301,6 +306,16 @@ static void search_next_subtree(struct call *call)
 	read_next_lock(call);
 }
 
+/* A scraper without the right must not be told that no lock is stuck. */
+static void on_top_read(struct call *call, struct reply *reply)
+{
+	struct locks_call *l = locks_of(call);
+	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+		return;
+	add_path(call, &l->subtrees, l->top, strlen(l->top));
+	search_next_subtree(call);
+}
+
 /* A team is shown its own part of the subtree. */
 static void on_own_subtrees(struct call *call, struct reply *reply)
 {
@@ -316,8 +331,9 @@ static void on_own_subtrees(struct call *call, struct reply *reply)
 			path_is_within(one.user, rt_slice_str(l->top)))
 			add_path(call, &l->subtrees, one.user.p, one.user.len);
 	if (l->subtrees.count == 0)
-		add_path(call, &l->subtrees, l->top, strlen(l->top));
-	search_next_subtree(call);
+		line_read_page(call, RC_EXCLUSIVE, (struct rt_slice){ 0 }, 1, on_top_read);
+	else
+		search_next_subtree(call);
 }
 
 static void ask_own_subtrees(struct call *call)

@@ -734,7 +734,10 @@ paths:
     delete:
       operationId: resign
       summary: Resign, or withdraw from an election
-      parameters: [{$ref: "#/components/parameters/lockToken"}, {$ref: "#/components/parameters/lockSession"}]
+      parameters:
+        - $ref: "#/components/parameters/lockToken"
+        - $ref: "#/components/parameters/lockSession"
+        - $ref: "#/components/parameters/lockTtl"
       responses:
         "204": {description: The session has left the line.}
         "404": {$ref: "#/components/responses/Error"}

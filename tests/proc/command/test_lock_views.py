@@ -255,5 +255,15 @@ def test_a_team_sees_its_own(t):
         t.eq([one["path"] for one in api.get("/locks?tree")["locks"]], ["/other/job"], "at the root")
         for text in api.get("/locks?metrics").body.decode(), s.run("locks --metrics", who=login):
             t.eq([gauges(text)[name] for name in ("held", "incomplete")], [1, 0], "the metrics")
-        t.eq([api.get("/locks/shop?tree")[key] for key in ("locks", "hidden")], [[], True], "another team's")
+        t.eq(api.get("/locks/shop?tree").status, 403, "another team's")
         s.run("locks --held-longer 0 /shop", status=NOT_ALLOWED, who=login)
+
+
+def test_data_that_is_named_like_a_contender(t):
+    """Leases that no library has made are no reason for an alert, and at the root such data hide no other lock."""
+    with httpapi.serve(t) as server:
+        tool = command.Tool(t, server)
+        for path in "/lock-0000000000", "/t/dhcp/leases/lease-0000000000", "/t/left/lock-0000000000":
+            tool.must("create", "-p", path)
+        t.eq(held_longer(t, server, "/t", "0"), ["/t/left"], "what counts")
+        t.ok(b"/t/left" in tool.fails(0, "", "locks"), "the whole tree")

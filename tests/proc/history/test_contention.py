@@ -71,6 +71,18 @@ def test_counts_agree_with_what_readers_and_writers_were_told(t, server, seed):
     t.eq(counts(ranking(t, server, top, since)), {path: tuple(pair) for path, pair in noted.items()}, "the counts")
 
 
+def test_a_lock_that_is_stuck_ranks_first(t, server):
+    api = server.api
+    api.put("/locks/now/stuck", None, api.session())
+    api.put("/locks/now/stuck?stay", None, api.session())
+    since = now(server)
+    release(api, "/locks/now/free", api.put("/locks/now/free?ttl=10m"))
+    time.sleep(0.1)
+    rows = ranking(t, server, "/now", since)
+    t.eq(list(counts(rows).items()), [("/now/stuck", (0, 0)), ("/now/free", (1, 0))], "the ranking")
+    t.ok(rows["/now/stuck"]["waitMs"]["longest"] >= 99, "a wait that goes on")
+
+
 def test_times_lie_within_those_that_the_clients_noted(t, server):
     api, waits, holds, spans = server.api, [], [], []
 
@@ -111,6 +123,7 @@ def test_locks_that_have_gone_and_what_is_no_lock(t, server):
     for _ in range(3):
         tool.must("lock", "/gone/job", "--", "true")
     tool.must("create", "/gone/data-0000000001", "x")
+    tool.must("create", "-p", "/gone/dhcp/leases/lease-0000000001", "x")
     with server.client() as client:
         client.must("create", "/gone/alive", b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL)
         client.must("create", "/gone/members")
@@ -122,7 +135,7 @@ def test_locks_that_have_gone_and_what_is_no_lock(t, server):
     table = tool.must("locks", "--since", "1h", "/gone").splitlines()
     t.eq([(row.split()[0], row.split("/gone")[-1]) for row in sorted(table[1:])],
          [("1", "/members (guess)"), ("3", "/job")], "as text")
-    t.eq(tool.must("locks", "--since", "now", "/gone"), "no lock was acquired or given up\n", "nothing since")
+    t.eq(tool.must("locks", "--since", "now", "/gone"), "no lock was acquired or waited for\n", "nothing since")
     tool.fails(USAGE, "--since", "locks", "--since", "soon")
     tool.fails(USAGE, "cannot be combined", "locks", "--since", "1h", "--metrics")
 

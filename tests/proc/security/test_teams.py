@@ -312,7 +312,11 @@ def test_locks_in_one_call(t):
         t.eq(listed(b), {(other["session"], "b")}, "a team's own")
         t.eq([put(a, "a/locks/" + name).status for name in "23"], [200, 503], "each lock counts against the limit")
         s.run("locks --since 1h /a", who=b, status=7)
-        s.run("locks --since 1h /b", "/b/lock", who=b)
+        s.run("locks --since 1h", "/b/lock", who=b)
+        for who, status in (None, 401), (a, 403):
+            renewal = s.http.request("PUT", "/v1/locks/b/lock", {**basic(who), "Pando-Lock": other["token"]})
+            t.eq([renewal.status, put(b, "b/lock").status], [status, 409], "a renewal without the right")
+            t.eq(s.http.request("GET", "/v1/locks/b?metrics", basic(who)).status, status, "a scrape without it")
 
 
 def test_http_sessions(t):

@@ -256,12 +256,16 @@ static void http_session_row(struct out *o, const struct cons_line *line, bool h
 		js_open(o, '{');
 		js_put_str(o, "session", sid);
 		js_put_str(o, "client", line->client);
+		js_put_str(o, "server", NULL);
+		js_put_str(o, "since", NULL);
 		js_put_i64(o, "timeout", line->timeout_ms);
+		js_put_str(o, "requests", NULL);
+		js_put_str(o, "last", NULL);
 		put_account_json(o, line);
 		js_close(o, '}');
 		js_end(o);
 	} else {
-		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10s\t  %-6s\t %-*s", sid, line->client, "-",
+		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10s\t  %-6s\t %-*s", sid, line->client, "- -",
 			(long long)line->timeout_ms, "-", "-", has_accounts ? 22 : 0, "-");
 		end_row(o, line, has_accounts);
 	}

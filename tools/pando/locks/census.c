@@ -137,6 +137,10 @@ static int find_visible_locks(
 	int r = own.count == 0 ? find_locks(a, top, s) : OK;
 	for (size_t i = 0; r == OK && i < own.count; i++)
 		r = find_locks(a, own.paths[i], s);
+	if (path_set_has(&s->locks, "/"))
+		app_note(a,
+			"/ is left out: its children are named like contenders, but no lock of pando's can be there");
+	path_set_remove(&s->locks, "/");
 	*ret = path_set_take(&s->locks);
 	return r;
 }
@@ -171,8 +175,11 @@ static int sum_up_queue(
 		ret->has_leases |= rc_listed_place(view->who.holders[i].node).mark == RC_LEASE;
 		has_recipe |= lock_is_named_by_recipe(view->who.holders[i].node);
 	}
-	ret->is_timed = ret->holders > 0 && view->guess != LOCK_GUESS_OWNER &&
-			lock_is_timed(ret->node, has_recipe);
+	ret->is_timed =
+		ret->holders > 0 && view->guess != LOCK_GUESS_OWNER &&
+		lock_is_timed(ret->node, has_recipe,
+			ret->owner != 0 ||
+				(ret->waiters > 0 && view->who.holders[ret->holders].session != 0));
 	ret->waiting_since_ms = ret->waiters > 0 ? view->who.holders[ret->holders].since : 0;
 	lock_view_done(view);
 	return r;

@@ -9,6 +9,7 @@
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/change.h"
 #include "tools/pando/lib/history/history_query.h"
+#include "tools/pando/lib/tree/subtrees.h"
 
 static const struct {
 	enum past_doubt bit;
@@ -20,11 +21,11 @@ static const struct {
 };
 
 struct survey {
-	const char *top;
+	const char *top;            /* of the subtree that is being read */
 	int64_t from_zxid, to_zxid; /* the changes after the first, up to the second */
 	struct past_contention *locks;
 	bool has_hidden, begins_in_fold;
-	bool is_cut_short;
+	bool is_cut_short, has_exclusions;
 	int64_t oldest_ms; /* of the changes that were read; 0 if there are none */
 };
 
@@ -106,7 +107,7 @@ static int find_doubts(struct app *a, const struct survey *s, struct past_lock_u
 }
 
 /* A subtree that is excluded has no changes, and no scan of its ancestors says so. */
-static int warn_of_exclusions(struct app *a, const struct survey *s, bool *ret_has_any)
+static int warn_of_exclusions(struct app *a, struct survey *s)
 {
 	struct pando_history *status;
 	int r = history_status(a, &status);
@@ -118,10 +119,27 @@ static int warn_of_exclusions(struct app *a, const struct survey *s, bool *ret_h
 			app_warn(a,
 				"%s is left out, since history.exclude has kept it from the history",
 				gap->path);
-			*ret_has_any = true;
+			s->has_exclusions = true;
 		}
 	}
 	pando_history_free(status);
+	return r;
+}
+
+static int read_subtree(struct app *a, struct survey *s, const char *top)
+{
+	s->top = top;
+	return read_nodes(a, s) ?: read_changes(a, s) ?: warn_of_exclusions(a, s);
+}
+
+/* A team is shown its own part of the subtree. */
+static int read_visible(struct app *a, struct survey *s, const char *top)
+{
+	AUTO(path_list_done) struct path_list own = subtrees_below(a, top);
+	int r = own.count == 0 ? read_subtree(a, s, top) : OK;
+	for (size_t i = 0; r == OK && i < own.count; i++)
+		r = read_subtree(a, s, own.paths[i]);
+	s->top = NULL;
 	return r;
 }
 
@@ -223,7 +241,7 @@ static bool explain_doubts(struct app *a, const struct survey *s, unsigned found
 
 int contention_run(struct app *a, const char *top, const char *since)
 {
-	struct survey s = { .top = top };
+	struct survey s = { 0 };
 	struct history_clock clock;
 	int r = history_clock(a, &clock);
 	clock.accepts_older = true;
@@ -232,8 +250,7 @@ int contention_run(struct app *a, const char *top, const char *since)
 		return r;
 	s.to_zxid = clock.zxid;
 	s.locks = past_contention_new(clock.time_ms);
-	bool has_exclusions = false;
-	r = read_nodes(a, &s) ?: read_changes(a, &s) ?: warn_of_exclusions(a, &s, &has_exclusions);
+	r = read_visible(a, &s, top);
 	size_t count;
 	struct past_lock_use **locks = past_contention_rank(s.locks, &count);
 	unsigned found = 0;
@@ -244,10 +261,10 @@ int contention_run(struct app *a, const char *top, const char *since)
 	}
 	if (r == OK) {
 		show_all(&a->out, locks, count);
-		r = explain_doubts(a, &s, found) || has_exclusions ? NO_HISTORY : OK;
+		r = explain_doubts(a, &s, found) || s.has_exclusions ? NO_HISTORY : OK;
 	}
 	if (r == OK && count == 0 && !a->out.json)
-		out_str(&a->out, "no lock was acquired or given up\n");
+		out_str(&a->out, "no lock was acquired or waited for\n");
 	past_contention_free(s.locks);
 	return r;
 }

@@ -129,7 +129,7 @@ def test_a_renewal_tells_of_a_lock_that_was_taken_away(t, server):
     held = api.put("/locks/forced?ttl=10m")
     api.delete("/nodes/forced?recursive&protect=false")
     t.eq(api.put("/locks/forced", None, token_of(held)).outcome, LOST, "a renewal")
-    t.ok(held["session"] not in http_sessions(server), "its session has been closed")
+    t.eq(api.delete("/locks/forced", token_of(held)).status, 204, "the end of its session")
 
 
 def test_a_request_to_release_waits_for_the_next_renewal(t, server):
@@ -185,4 +185,5 @@ def test_the_command_lists_the_session(t, server):
     held = server.api.put("/locks/listed?ttl=7m")
     rows = [json.loads(row) for row in Tool(t, server).must("-o", "json", "sessions").splitlines()
             if '"%s"' % held["session"] in row]
-    t.eq(rows, [{"session": held["session"], "client": "http", "timeout": 420000}], "its row")
+    t.eq(rows, [{"session": held["session"], "client": "http", "timeout": 420000,
+                 **dict.fromkeys(["server", "since", "requests", "last"])}], "its row")
