@@ -2,7 +2,6 @@
 """The time and memory that `pando locks --since` takes for 5,000 locks, on one server whose history keeps them all."""
 
 import json
-import os
 import subprocess
 import time
 
@@ -32,10 +31,11 @@ def rank(run: figures.Run, server: pandotest.Server, acquisitions: int) -> figur
     words = [run.built("tools/pando"), "-s", server.hosts, "-o", "json", "locks", "--since", "1d", "/locks"]
     with subprocess.Popen(words, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
-        counted = sum(json.loads(row)["acquisitions"] for row in process.stdout)
-        _, status, usage = os.wait4(process.pid, 0)
-    assert (status, counted) == (0, acquisitions), (status, counted)
-    return {"seconds": time.monotonic() - begun, "mb": usage.ru_maxrss * 1024 / 1e6}
+        first = process.stdout.readline()  # the rest does not fit into the pipe, so the command still runs
+        mb = int(figures.proc_field(f"{process.pid}/status", "VmHWM")) * 1024 / 1e6
+        counted = sum(json.loads(row)["acquisitions"] for row in [first, *process.stdout])
+    assert (process.returncode, counted) == (0, acquisitions), (process.returncode, counted)
+    return {"seconds": time.monotonic() - begun, "mb": mb}
 
 
 def main() -> None:
