@@ -13,19 +13,19 @@
 enum past_doubt {
 	PAST_FOLDED = 1,
 	PAST_HIDDEN = 2, /* the caller may not read all of its contenders */
-	PAST_NOT_REPLAYED =
-		4, /* a semaphore: who held depends on a limit that the history does not have */
+	/* A semaphore: who held depends on a limit that the history does not have. */
+	PAST_NOT_REPLAYED = 4,
 };
 
 struct past_lock_use {
 	const char *path;
-	/* One of each for an acquisition, but no waits for a lock of Consul's, which has no queue. A hold or a wait that
-	 * has not ended counts up to the start of the scan. */
+	/* One of each for an acquisition, but no waits for a lock of Consul's, which has no queue. A hold or a wait
+	 * that has not ended counts up to the start of the scan. */
 	struct durations waits, holds;
-	int64_t gave_up,
-		gave_up_ms; /* how many left without the lock, and how long they had waited in all */
-	unsigned doubts;    /* bits of enum past_doubt */
-	bool is_guess;      /* a contender is of no known recipe */
+	/* How many left without the lock, and how long they had waited in all. */
+	int64_t gave_up, gave_up_ms;
+	unsigned doubts; /* bits of enum past_doubt */
+	bool is_guess;   /* a contender is of no known recipe */
 };
 
 struct past_contention;

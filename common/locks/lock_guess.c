@@ -102,8 +102,8 @@ bool lock_is_named_by_recipe(const char *contender)
 bool lock_is_timed(const char *holder, bool has_recipe, bool has_session)
 {
 	const char *name = name_of(holder);
-	if (!has_session &&
-		rc_place_of(name).mark == RC_LEASE) /* no library makes those persistent */
+	/* No library makes such a lease persistent. */
+	if (!has_session && rc_place_of(name).mark == RC_LEASE)
 		return false;
 	bool leads = rc_place_of(name).family == RC_LATCH ||
 		     strstr(name, RC_ELECTION_INFIX) != NULL;

@@ -11,6 +11,7 @@
 #include "daemon/admin/admin_standing.h"
 #include "daemon/base/member.h"
 #include "daemon/os/os_clock.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 static void print_ruok(const struct admin_report *r, struct rt_buf *out)
@@ -216,11 +217,11 @@ struct http_sessions {
 static bool put_http_session(void *arg, const struct state_session_info *info)
 {
 	const struct http_sessions *list = arg;
-	char line[96];
 	if (info->is_http && !info->terminated) {
-		(void)snprintf(line, sizeof line, " /http[0](queued=0,sid=0x%llx,to=%d)",
-			(unsigned long long)info->id, info->timeout_ms);
-		put_connection(list->report, rt_slice_str(line), list->out);
+		AUTO(rt_buf_done) struct rt_buf line = { .max = SIZE_MAX };
+		rt_buf_fmt(&line, " /http[0](queued=0,sid=0x%llx,to=%d)", (unsigned long long)info->id,
+			info->timeout_ms);
+		put_connection(list->report, rt_buf_view(&line), list->out);
 	}
 	return true;
 }

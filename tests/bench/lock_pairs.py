@@ -59,13 +59,13 @@ class Pairs:
             options = f"-t{self.clients}", f"-c{self.clients}", "-s", script.name
             return {"rate": wrk("http://" + address, self.run.options.seconds, *options) / requests}
 
-    def pando(self, cluster: Any) -> figures.Round:
+    def on_pando(self, cluster: Any) -> figures.Round:
         return self.over_http(cluster.wait_leader().own["httpAddress"], PANDO, 2)
 
-    def consul(self, cluster: Any) -> figures.Round:
+    def on_consul(self, cluster: Any) -> figures.Round:
         return self.over_http(cluster.wait_leader().consul.address, CONSUL, 3)
 
-    def etcd(self, cluster: Any) -> figures.Round:
+    def on_etcd(self, cluster: Any) -> figures.Round:
         words = [self.run.built("tests/bench/etcd_load"), "lock", LOCKS, self.clients, 1, self.run.options.seconds,
                  cluster.wait_leader().gateway.number]
         found: figures.Round = json.loads(subprocess.check_output([*map(str, words)]))
@@ -94,8 +94,8 @@ def main() -> None:
         for clients in 64, 1:
             pairs = Pairs(run, clients)
             sides: dict[str, Callable[[], figures.Round]] = {
-                "pando": partial(pairs.pando, pando), "etcd": partial(pairs.etcd, etcd),
-                "consul": partial(pairs.consul, consul)}
+                "pando": partial(pairs.on_pando, pando), "etcd": partial(pairs.on_etcd, etcd),
+                "consul": partial(pairs.on_consul, consul)}
             name = f"{clients} client{'s' * (clients > 1)}"
             ours, *peers = figures.values(run.alternate(
                 name, lambda measure: measure(), sides, lambda: figures.settle([*pando, *etcd, *consul])), "rate")

@@ -79,7 +79,8 @@ def test_nobody_gets_in(t, server):
 
 
 def test_holders_are_ordered_by_creation(t, server):
-    lines = [json.loads(line) for line in expect(t, pando(server, "-o", "json", "holders", "/ties"), 0).splitlines()]
+    out = command.Tool(t, server).fails(0, "a guess", "-o", "json", "holders", "/ties")  # they are persistent
+    lines = [json.loads(line) for line in out.splitlines()]
     t.eq([(one["node"], one["held"]) for one in lines], [(node, node == TIES[0]) for node in TIES], "the queue")
 
 

@@ -95,8 +95,8 @@ struct call {
 	call_step_fn *on_timer, *on_close;
 	call_step_fn *on_stop;    /* for api_drain; NULL if the call ends by itself */
 	call_step_fn *on_failure; /* instead of an error, once the reply has begun; else NULL */
-	call_error_fn
-		*before_failure;   /* takes the first error, and must end with call_fail; or NULL */
+	/* Takes the first error, and must end with call_fail; or NULL. */
+	call_error_fn *before_failure;
 	call_step_fn *clean;       /* frees what the handler's struct owns; may be NULL */
 	const char *outage_remedy; /* replaces that of a 503 or 504; may be NULL */
 	struct event timer;

@@ -660,8 +660,8 @@ static void on_found(struct call *call, struct reply *reply)
 	if (is_rival(lock, own.data)) {
 		fail_conflict(call, "place_taken",
 			"this session already holds the lock, or waits for it, under another name",
-			"threads must not share a session: let each acquire with ?ttl=30s and no Pando-Session; to repeat "
-			"a request, send the same body or none");
+			"threads must not share a session: let each acquire with ?ttl=30s and no Pando-Session; "
+			"to repeat a request, send the same body or none");
 		return;
 	}
 	lock->version = own.stat.version;

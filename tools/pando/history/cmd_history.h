@@ -34,8 +34,8 @@ struct lock_history {
 	const struct pando_change **changes;
 	struct past_tenure *tenures;
 	size_t count;
-	struct past_tenure
-		*gave_up; /* among the newest changes, in the order in which they joined */
+	/* Among the newest changes, in the order in which they joined. */
+	struct past_tenure *gave_up;
 	size_t gave_up_count;
 	bool incomplete; /* the caller may not read every contender */
 };
