@@ -418,12 +418,16 @@ void app_catch(void)
 
 /* ---- Clients ---- */
 
-int64_t app_now(void)
+static int64_t clock_ms(clockid_t clock)
 {
 	struct timespec t;
-	clock_gettime(CLOCK_MONOTONIC, &t);
+	clock_gettime(clock, &t);
 	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
+
+int64_t app_now(void) { return clock_ms(CLOCK_MONOTONIC); }
+
+int64_t app_wall_ms(void) { return clock_ms(CLOCK_REALTIME); }
 
 static void on_state(struct pando *c, enum pando_state state, void *arg)
 {

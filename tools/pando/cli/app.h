@@ -143,6 +143,8 @@ int app_identity(struct app *a, char ret_scheme[SCHEME_SIZE], const char **ret_i
 
 /* A monotonic clock. */
 int64_t app_now(void);
+/* Milliseconds since 1970, by this machine's clock. */
+int64_t app_wall_ms(void);
 
 /* Lets the clients work until something has happened, or for timeout_ms (-1: any time). fd: returns as soon as it
  * is readable, too (-1: none). OK; INTERRUPTED after Ctrl-C or SIGTERM; NO_SERVER when one has been away for

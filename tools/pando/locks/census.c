@@ -2,7 +2,6 @@
 
 #include <pando/grant.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/history/past.h"
 #include "common/lock_guard/lock_tally.h"
@@ -398,18 +397,11 @@ static size_t keep_older(struct row *rows, size_t count, int64_t before_ms)
 	return kept;
 }
 
-static int64_t wall_ms(void)
-{
-	struct timespec now;
-	clock_gettime(CLOCK_REALTIME, &now);
-	return ((int64_t)now.tv_sec * 1000) + (now.tv_nsec / 1000000);
-}
-
 /* `longer_ms` is that of --held-longer, or negative. `r` is the status so far, and the new one is returned. */
 static int list_rows(struct app *a, const struct search *s, struct row *rows, size_t count,
 	int64_t longer_ms, int r)
 {
-	int64_t before_ms = wall_ms() - longer_ms;
+	int64_t before_ms = app_wall_ms() - longer_ms;
 	if (longer_ms >= 0) /* by the times of joining, which spares the history most questions */
 		count = keep_older(rows, count, before_ms);
 	for (size_t i = 0; r == OK && i < count; i += CENSUS_WINDOW) {
@@ -438,7 +430,7 @@ static void print_metrics(
 	struct app *a, const char *top, const struct search *s, struct row *rows, size_t count)
 {
 	enum { WINDOW = 32 };
-	struct lock_tally tally = lock_tally_at(wall_ms());
+	struct lock_tally tally = lock_tally_at(app_wall_ms());
 	tally.is_incomplete = s->skips_durable || s->hidden != OK;
 	for (const struct row *row = rows; row < rows + count; row++)
 		if (row->lock.is_timed)

@@ -21,13 +21,6 @@ enum { SAME_HOST_MS = 30000, LATE_MAX_MS = 12 * 3600 * 1000 };
 /* The time that a new holder gets to record its start. */
 enum { RECORDING_MS = 5000 };
 
-static int64_t wall_now(void)
-{
-	struct timespec t;
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
 /* For rt_free. */
 static char *record_path(const char *lock_path)
 {
@@ -74,7 +67,7 @@ static void format_record(struct out *o, const struct last_run *run, int status)
 	struct run_record own = own_record(run);
 	char started[32], ended[32];
 	text_time(started, run->started_ms, true);
-	text_time(ended, wall_now(), true);
+	text_time(ended, app_wall_ms(), true);
 	js_open(o, '{');
 	js_put_i64(o, "fired_ms", run->fired_ms);
 	js_put_i64(o, "succeeded_ms", run->succeeded_ms);
@@ -138,7 +131,7 @@ static void report_skip(
 			       run->fired_ms - last->fired_ms >= SAME_HOST_MS;
 	if (doubt == NULL && !follows_failure && run->quiet)
 		return;
-	int64_t ago_ms = wall_now() - last->fired_ms;
+	int64_t ago_ms = app_wall_ms() - last->fired_ms;
 	AUTO(rt_buf_done) struct rt_buf ago = { .max = SIZE_MAX };
 	past_put_duration(&ago, ago_ms > 0 ? ago_ms : 0);
 	const char *done = last->failed     ? "run, and failed"
@@ -222,7 +215,7 @@ static int store_record(
 
 void last_run_fire(struct last_run *run)
 {
-	run->fired_ms = wall_now() - (app_now() - run->app->began_ms);
+	run->fired_ms = app_wall_ms() - (app_now() - run->app->began_ms);
 }
 
 int last_run_explain_holder(const struct last_run *run)
@@ -235,7 +228,7 @@ int last_run_explain_holder(const struct last_run *run)
 		int r = last_run_read(a, run->lock_path, NULL, false, &last);
 		if (r != OK)
 			return r;
-		if (is_covered(run, &last, wall_now())) {
+		if (is_covered(run, &last, app_wall_ms())) {
 			report_skip(run, &last, doubt_about(run, &last));
 			return OK;
 		}
@@ -260,7 +253,7 @@ int last_run_begin(struct last_run *run, struct pando_grant *lock, bool *ret_ski
 	int r = last_run_read(run->app, run->lock_path, NULL, false, &last);
 	if (r != OK)
 		return r;
-	run->started_ms = wall_now();
+	run->started_ms = app_wall_ms();
 	if (is_covered(run, &last, run->started_ms)) {
 		if (last.finished || !run->repeats) {
 			report_skip(run, &last,
@@ -288,7 +281,7 @@ void last_run_end(struct last_run *run, struct pando_grant *lock, int status)
 {
 	AUTO(rt_freep) char *path = record_path(run->lock_path);
 	if (status == OK)
-		run->succeeded_ms = wall_now();
+		run->succeeded_ms = app_wall_ms();
 	int result = store_record(run, lock, path, status);
 	if (result != PANDO_OK)
 		app_warn(run->app,

@@ -53,13 +53,11 @@ static int read_filter(struct app *a, const struct call *c, struct filter *f)
 {
 	const char *owner = call_value(c, OPT_OWNER), *value = call_value(c, OPT_VALUE);
 	const char *depth = call_value(c, 'd');
-	struct timespec now;
-	(void)clock_gettime(CLOCK_REALTIME, &now);
 	*f = (struct filter){ .name = call_value(c, OPT_NAME),
 		.name_flags = call_has(c, 'i') ? FNM_CASEFOLD : 0,
 		.has_value = value != NULL,
 		.has_owner = owner != NULL,
-		.now_ms = (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000,
+		.now_ms = app_wall_ms(),
 		.depth = WALK_ALL_DEPTHS };
 	for (int id = OPT_NEWER; id <= OPT_OWNER; id++)
 		f->needs_stat |= call_has(c, id);

@@ -17,10 +17,8 @@ const char *event_name(enum pando_event_type type)
 
 void event_show(struct out *o, enum pando_event_type type, const char *path, int64_t zxid)
 {
-	struct timespec t;
 	char when[32];
-	clock_gettime(CLOCK_REALTIME, &t);
-	text_time(when, (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000, o->json);
+	text_time(when, app_wall_ms(), o->json);
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "time", when);
