@@ -8,7 +8,6 @@
 #include "schema/keys_gen.h"
 #include "schema/runtime/rt_auto.h"
 
-#define SLOW_MS 1000
 #define WRITE_ATTEMPTS 3
 #define ENVELOPE_BYTES 128 /* around a write's body, at most */
 
@@ -158,7 +157,6 @@ void call_connect(struct call *call, struct port_conn *conn, const struct port_c
 	port_caller_init(&caller, from);
 	port_conn_open(conn, call->api->hub, &caller, from->basic, hooks);
 	port_caller_done(&caller);
-	port_wait_watch_after(&call->waiting, SLOW_MS);
 }
 
 /* A client's handshake goes through the log, so it never sees a member that is still catching up. A call has no
@@ -181,7 +179,7 @@ static void begin_request(
 {
 	static const struct port_conn_hooks hooks = { take_reply, take_event, take_loss, NULL };
 	ASSERT(!call_is_busy(call));
-	port_wait_watch_after(&call->waiting, SLOW_MS);
+	port_wait_watch_after(&call->waiting, API_SLOW_MS);
 	call->op = op;
 	call->flags = flags;
 	call->take = take;

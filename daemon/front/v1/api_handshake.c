@@ -61,6 +61,7 @@ void call_handshake(struct call *call, call_step_fn *then)
 		.on_lost = take_loss };
 	ASSERT(!call_is_in_handshake(call));
 	call->handshake.then = then;
+	port_wait_watch_after(&call->waiting, API_SLOW_MS);
 	call_connect(call, &call->handshake.conn, &hooks);
 	port_conn_request(
 		&call->handshake.conn, XID_PERMIT, WIRE_OP_PANDO_HANDSHAKE, rt_slice_str(""));

@@ -28,6 +28,7 @@
 #define API_JSON_VALUES 65536     /* of a body */
 #define API_JSON_CONTAINERS 8192  /* its objects and arrays */
 #define API_PARENTS_MAX 256       /* that are created one by one */
+#define API_SLOW_MS 1000          /* from then on a request ends if its client goes away */
 #define API_HASH_BYTES 16
 #define API_STREAM_BACKLOG_BYTES (64u << 10) /* above it, a stream waits for its client */
 
