@@ -2,7 +2,8 @@
 --zookeeper, --etcd or --consul, that server's clients do so on real members.
 
 The programs in drill/ take the servers, a key and perhaps a lock. They print "saw VALUE" when the key changes. A line
-of input has them wait for the lock and print "holding", and the next one has them release it."""
+of input has them wait for the lock and print "holding", and the next one has them release it. They print
+"starting again" if their library has given up."""
 
 import contextlib
 import json
@@ -21,6 +22,7 @@ import etcd_cluster
 import golang
 import jvm
 import pandotest
+import roles
 from consul_cluster import b64
 from programs import Service
 from variants import Variant
@@ -38,6 +40,7 @@ VARIANTS = [
 ]
 ZK_WATCHER = built.target("tests/interop/zk_watcher")
 
+RIGHTS_WORDS = [drill.word_of(fault) for fault in drill.LOST_RIGHTS]
 PYTHON = [sys.executable, "-B", HERE / "drill/clients.py"]
 
 
@@ -62,6 +65,7 @@ class Clients:
 
     def __init__(self, site, stack, protocol):
         self.site, self.stack, self.protocol = site, stack, protocol
+        self.unseen = {}  # the value that each key got while its watchers could not read it
 
     def _start(self, command):
         return self.stack.enter_context(Program(command))
@@ -87,32 +91,50 @@ class Clients:
             return all(program.count("hello") for program in programs)
         if not programs[0].count("hello"):
             drill.persist(is_watching, "the watches")
+        if unseen := self.unseen.pop(key, None):
+            for program in programs:
+                program.wait_for(unseen)
         self.site.put(self.protocol, key, word)
         for program in programs:
             program.wait_for(word)
         if self.protocol == "etcd":  # an absent key leaves a member least to resume a watch from
             self._ask_etcd("deleterange", key=key)
 
-    def watcher(self, key, command):
+    def _add_key(self, key):
+        def change(word):
+            self.unseen[key] = word.upper()
+            self.site.put(self.protocol, key, self.unseen[key])
         self.site.put(self.protocol, key, "first")
+        self.site.unseen_steps.append(change)
+
+    def watcher(self, key, command):
+        self._add_key(key)
         program = self._start([*command, key])
         return lambda word: self._show(key, word, [program])
 
     def contenders(self, key, command):
         lock = "/lock-" + key[1:]
-        self.site.put(self.protocol, key, "first")
+        self._add_key(key)
         pair = [self._start([*command, key, lock]) for _ in range(2)]
         turns = dict(zip(pair, (1, 0)))
         pair[0].tell()
         pair[0].wait_for("holding")
         pair[1].tell()
+        released_at = []
+
+        def release(word):
+            assert pair[1].count("holding") == turns[pair[1]], "the lock has two holders"
+            pair[0].tell()
+            released_at.append(word)
+        self.site.unseen_steps.append(release)
 
         def check(word):
             holder, waiter = pair
             self._show(key, word, pair)
-            assert waiter.count("holding") == turns[waiter], "the lock has two holders"
+            assert word in RIGHTS_WORDS or not any(one.count("starting again") for one in pair), "it has given up"
+            if word not in released_at:
+                release(word)
             turns[waiter] += 1
-            holder.tell()
             waiter.wait_for("holding", turns[waiter])
             holder.tell()
             self._wait_queued(lock)
@@ -129,8 +151,13 @@ class Clients:
             return path
         watched = [watch("/zkcli")]
 
-        def check(word):
+        def change(word):
             self.site.put(self.protocol, watched[-1], word)
+        self.site.unseen_steps.append(change)
+
+        def check(word):
+            if word not in RIGHTS_WORDS:
+                change(word)
             shell.wait_for("NodeDataChanged path:" + watched[-1])
             watched.append(watch("/zkcli-" + word))
         return check
@@ -164,9 +191,11 @@ def attached_checks(site, stack):
     apps = stack.enter_context(attached.Applications(target))
 
     def check(word):
-        apps.check(word)
+        # A leader exits when its fence cannot be read, so any leader will do.
+        apps.check(word, sessions_end=word in RIGHTS_WORDS)
         # etcd also ends the watch in a restart.
-        assert word == "no-quorum" or isinstance(site, drill.Etcd) or not apps.watch_restarts(), "etcdctl watch ended"
+        may_end = word in ("no-quorum", *RIGHTS_WORDS) or isinstance(site, drill.Etcd)
+        assert may_end or not apps.watch_restarts(), "etcdctl watch ended"
         apps.hand_over(word)
     return {"the attached applications": check}
 
@@ -178,7 +207,8 @@ def drilled(t):
     if not os.path.exists(ZK_WATCHER):
         pandotest.skip("the drill needs the package libzookeeper-mt-dev")
     makers = {"zookeeper": zookeeper_checks, "etcd": etcd_checks, "consul": consul_checks}
-    with drill.start(t) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+    with (drill.start(t, roles.SETTINGS) as site, tempfile.TemporaryDirectory() as folder,
+          contextlib.ExitStack() as stack):
         checks = attached_checks(site, stack)
         for protocol in site.protocols:
             checks.update(makers[protocol](Clients(site, stack, protocol), site.cluster, folder))
@@ -187,4 +217,12 @@ def drilled(t):
 
 @pytest.mark.parametrize("fault", drill.FAULTS)
 def test_drill(t, drilled, fault):
+    drilled.survive(t, fault)
+
+
+@pytest.mark.parametrize("fault", drill.LOST_RIGHTS)
+def test_lost_right(t, drilled, fault):
+    """Meanwhile each key changes, and each holder releases its lock."""
+    if not isinstance(drilled.site, drill.Pando):
+        pytest.skip("ZooKeeper never sends the events that it has withheld, and the others have no anonymous role")
     drilled.survive(t, fault)

@@ -3,6 +3,7 @@
  * Events are sent without the tree's lock, and the tree may be ahead of them. So a shard keeps its own policy, which
  * follows the feed: a change is checked against the policy as of its zxid, and so is a read. */
 #include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_withheld.h"
 
 #include "common/policy/policy_warn.h"
 #include "daemon/core/server/srv_past_policy.h"

@@ -7,6 +7,7 @@
  * U2  a session is not told that its login has failed once it may hold a lock. Java's client stops then, and Curator
  *     goes on believing that it is connected. The session is terminated instead, which every client understands */
 #include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_withheld.h"
 
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"

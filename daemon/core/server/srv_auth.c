@@ -3,6 +3,7 @@
  * A request that the driver has to check stays at the head of the input until it is answered, so it
  * counts against the client's memory and everything behind it waits. */
 #include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_withheld.h"
 
 /* Whether a list, separated by commas and optional blanks, contains the word. */
 static bool list_contains(const char *list, struct rt_slice word)

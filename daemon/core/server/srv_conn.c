@@ -6,6 +6,7 @@
  * S4  in.p is NULL when nothing waits in it; likewise out.p */
 #include "daemon/base/minmax.h"
 #include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_withheld.h"
 
 #include "schema/keys_gen.h"
 #include "schema/runtime/rt_hash.h"

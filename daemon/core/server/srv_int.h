@@ -389,6 +389,7 @@ struct srv {
 
 	uint64_t event_bytes; /* of all events so far */
 	bool reviews_watches; /* a connection needs that */
+	bool withholds_deletion, reviews_deletions; /* srv_withheld.c */
 	size_t told_bytes; /* of events since the driver was last asked to send them */
 	/* Of the batch that srv_feed is at: what was told of it, and whether part of the next change was. */
 	uint32_t fed_changes;
@@ -957,18 +958,6 @@ void watch_acl_changed(struct srv *s, const struct change_node *node);
 void watch_done(struct srv *s);
 void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body);
-
-/* srv_withheld.c */
-/* An event of that type and path is withheld from the watch. */
-void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice path);
-/* The watch has come from another connection, of which nothing is known. */
-void withheld_renewed(struct srv *s, struct watch *w);
-void withheld_identity_added(struct srv *s, struct srv_conn *c);
-void withheld_roles_changed(struct srv *s);
-/* The watch is on that node, or is recursive and above it. */
-void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_node *node);
-/* Due while `reviews_watches` is set. It may remove watches. */
-void withheld_review(struct srv *s, const struct state *view);
 
 /* srv_renew.c: setWatches and setWatches2. */
 /* WAIT_VIEW when there is more to do than one turn should. */

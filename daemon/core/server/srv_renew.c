@@ -15,6 +15,7 @@
  *            CHECK                     are owed, or when a node that the client believes in never was there */
 #include "daemon/core/server/srv_visibility.h"
 #include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_withheld.h"
 
 #include "schema/runtime/rt_mem.h"
 

@@ -4,6 +4,7 @@
  * W1  a watch_path exists as long as one of its lists is not empty
  * W2  every watch is in its path's list, its connection's list, and the set of all */
 #include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_withheld.h"
 
 #include "schema/runtime/rt_mem.h"
 
@@ -315,6 +316,7 @@ static void note_acl(struct srv *s, struct rt_list *watches, const struct change
 void watch_acl_changed(struct srv *s, const struct change_node *node)
 {
 	struct watch_path *p = path_find(s, node->path, path_hash(s, node->path));
+	withheld_any_acl_changed(s);
 	for (unsigned i = 0; p != NULL && i < WATCH_LISTS; i++)
 		note_acl(s, &p->watches[i], node, true);
 	struct srv_way way = { 0, s->config.hash_seed };

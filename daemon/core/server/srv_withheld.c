@@ -4,7 +4,7 @@
  *
  * A change only marks the connections. The review needs the tree, and runs before any read that could show what the
  * events announce. */
-#include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_withheld.h"
 
 static struct rt_slice path_of(const struct watch *w)
 {
@@ -43,7 +43,7 @@ void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice
 		w->withheld = WIRE_EVENT_DATA_CHANGED;
 	else
 		w->hides_below = true;
-	/* A deleted node's ACL cannot be given back, and exists would tell anybody that it is gone. */
+	/* A deleted node's ACL cannot be given back, so its parent's decides. */
 	if (w->withheld == WIRE_EVENT_DELETED && w->kind < WATCH_PERSISTENT)
 		schedule(s, w->conn);
 }
@@ -92,6 +92,24 @@ void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_no
 	schedule(s, w->conn);
 }
 
+void withheld_any_acl_changed(struct srv *s)
+{
+	if (s->withholds_deletion)
+		s->reviews_deletions = s->reviews_watches = true;
+}
+
+/* A lock's waiter lists the parent when its predecessor goes, and Curator's waits for ever if that is refused. A parent
+ * that has always had its ACL has taken nothing away, and exists would tell anybody that the node is gone. */
+static bool awaits_parent(struct srv *s, const struct state *view, const struct watch *w)
+{
+	const struct znode *parent = state_find(view, path_parent(path_of(w)));
+	struct base_stat stat = { 0 };
+	if (parent != NULL)
+		state_node_stat(view, parent, &stat);
+	return stat.aversion != 0 &&
+	       !conn_may(s, w->conn, WIRE_PERM_READ, path_of(w), state_acl(view, parent));
+}
+
 static void tell(struct srv *s, const struct watch *w, int32_t type)
 {
 	reply_event(s, w->conn, &(struct event){ .type = type, .zxid = -1, .path = path_of(w) });
@@ -122,17 +140,22 @@ static void review(struct srv *s, const struct state *view, struct watch *w)
 	if ((w->withheld == 0 && !w->has_opened_below) || is_refused)
 		return;
 	const struct znode *n = read_find(view, path_of(w));
-	if (n == NULL || w->has_opened_below ||
-		conn_may(s, w->conn, WIRE_PERM_READ, path_of(w), state_acl(view, n)))
+	if (n == NULL && w->kind < WATCH_PERSISTENT && awaits_parent(s, view, w))
+		s->withholds_deletion = true;
+	else if (n == NULL || w->has_opened_below ||
+		 conn_may(s, w->conn, WIRE_PERM_READ, path_of(w), state_acl(view, n)))
 		release(s, w, n != NULL);
 }
 
 void withheld_review(struct srv *s, const struct state *view)
 {
-	s->reviews_watches = false;
+	bool reviews_all = s->reviews_deletions;
+	s->withholds_deletion &= !reviews_all;
+	s->reviews_watches = s->reviews_deletions = false;
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		struct srv_conn *c = s->conns[i];
-		if (c == NULL || !c->watches.needs_review)
+		if (c == NULL ||
+			!(c->watches.needs_review || (reviews_all && c->watches.has_withheld)))
 			continue;
 		c->watches.needs_review = false;
 		rt_list_each (&c->watches.list, link, next) {

@@ -29,11 +29,16 @@ def use_etcd3(endpoint, key):
     while True:
         try:
             with etcd3.client(*endpoint.split(":"), timeout=10) as client:
-                revision = revision or client.get_response(key).header.revision
+                if revision is None:
+                    first = client.get_response(key)
+                    revision = first.header.revision
+                    say("saw", *(pair.value.decode() for pair in first.kvs))
                 for event in client.watch(key, start_revision=revision + 1)[0]:
                     revision = event.mod_revision
                     say("saw", event.value.decode())
-        except (etcd3.exceptions.ConnectionFailedError, etcd3.exceptions.WatchTimedOut, grpc.RpcError):
+        except (etcd3.exceptions.ConnectionFailedError, etcd3.exceptions.WatchTimedOut, grpc.RpcError) as error:
+            if isinstance(error, grpc.Call) and error.code() == grpc.StatusCode.PERMISSION_DENIED:
+                revision = None  # what it may not read is never replayed
             time.sleep(0.5)
 
 

@@ -1,4 +1,5 @@
-// etcd's Go client in the drill; test_drill.py describes its input and output. It repeats nothing by itself.
+// etcd's Go client in the drill; test_drill.py describes its input and output. Only a lost right may make it
+// repeat anything.
 package main
 
 import (
@@ -8,6 +9,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -19,30 +21,46 @@ func check(err error) {
 	}
 }
 
+func again() {
+	fmt.Println("starting again")
+	time.Sleep(500 * time.Millisecond)
+}
+
+func watch(changes clientv3.WatchChan) {
+	for reply := range changes {
+		for _, event := range reply.Events {
+			fmt.Println("saw", string(event.Kv.Value))
+		}
+	}
+}
+
 func main() {
 	ctx, key := context.Background(), os.Args[2]
 	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Args[1], ",")})
 	check(err)
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(120))
 	check(err)
-	changes := client.Watch(ctx, key, clientv3.WithPrefix())
 	go func() {
-		for reply := range changes {
-			check(reply.Err())
-			for _, event := range reply.Events {
-				fmt.Println("saw", string(event.Kv.Value))
+		for ; ; again() {
+			if first, err := client.Get(ctx, key); err == nil {
+				for _, pair := range first.Kvs {
+					fmt.Println("saw", string(pair.Value))
+				}
+				watch(client.Watch(ctx, key, clientv3.WithPrefix(), clientv3.WithRev(first.Header.Revision+1)))
 			}
 		}
-		log.Fatal("the watch has ended")
 	}()
 	go func() {
-		for range concurrency.NewElection(session, os.Args[3]).Observe(ctx) {
+		for ; ; again() {
+			for range concurrency.NewElection(session, os.Args[3]).Observe(ctx) {
+			}
 		}
-		log.Fatal("Observe has ended")
 	}()
 	mutex := concurrency.NewMutex(session, os.Args[3])
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
-		check(mutex.Lock(ctx))
+		for mutex.Lock(ctx) != nil {
+			again()
+		}
 		fmt.Println("holding")
 		input.Scan()
 		check(mutex.Unlock(ctx))

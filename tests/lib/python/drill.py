@@ -7,7 +7,8 @@
 
 That is a fixture, and the test calls its `survive` with each of FAULTS.
 
-The faults are a rolling restart, a wiped member, a follower whose disk hangs, and 20 seconds without a quorum.
+The faults are a rolling restart, a wiped member, a follower whose disk hangs, and 20 seconds without a quorum. On
+pando, LOST_RIGHTS also take the right to read from everybody, and give it back.
 tests/interop/test_drill.py drills the attached applications and the other libraries and shells, and tests/apps the
 larger applications. With --zookeeper, --etcd or --consul, the real server is the control. application.py adds a load,
 and takes deployments through a killed leader, a rolling upgrade and a move from ZooKeeper.
@@ -28,9 +29,11 @@ import tempfile
 import threading
 import time
 
+import accounts
 import consul_cluster
 import disks
 import etcd_cluster
+import roles
 import zkwire
 from consul_cluster import b64
 from ensemble import Ensemble, PandodMember
@@ -38,6 +41,7 @@ from pandotest import Pandod, wait_until
 
 PATIENCE = 120
 HANG_S = 6  # pando sends the member's clients away after 4
+UNREADABLE_S = 2
 
 
 def persist(call, what):
@@ -71,6 +75,7 @@ class Servers:
 
     def __init__(self, cluster, faults=None):
         self.cluster, self.faults = cluster, faults
+        self.unseen_steps = []  # what the clients do while they may not read; each takes the fault's word
 
     def speaks(self, protocol):
         return protocol in self.protocols
@@ -271,6 +276,44 @@ def no_quorum(t, site):
 FAULTS = no_fault, a_rolling_restart, a_wiped_member, a_follower_whose_disk_hangs, no_quorum
 
 
+def word_of(fault):
+    """What the checks are given after that fault."""
+    return fault.__name__.replace("_", "-")
+
+
+def _take_unseen_steps(site, fault):
+    site.cluster.wait_whole()
+    for step in site.unseen_steps:
+        step(word_of(fault))
+    time.sleep(UNREADABLE_S)
+
+
+def a_role_that_loses_a_right(t, site):
+    """It needs roles.SETTINGS, as the next one does."""
+    with accounts.client(site.leader(), "root:secret") as root:
+        for line in "grant all rwcda /", "bind all world:anyone", "mode enforce", "revoke all r /":
+            roles.run_as(t, site.cluster.hosts, "access " + line)
+        _take_unseen_steps(site, a_role_that_loses_a_right)
+        root.must("delete", "/zookeeper/access")
+
+
+def acls_that_lose_a_right(t, site):
+    def set_acls(path, permissions):
+        """Children first, so that no client can list a node before it can read the children."""
+        for name in root.call("children", path or "/").value or ():
+            if path or name != "zookeeper":
+                set_acls(f"{path}/{name}", permissions)
+        root.call("set_acl", path or "/", zkwire.acl_world(permissions))  # a contender may have left
+
+    with accounts.client(site.leader(), "root:secret") as root:
+        set_acls("", zkwire.ALL & ~zkwire.READ)
+        _take_unseen_steps(site, acls_that_lose_a_right)
+        set_acls("", zkwire.ALL)
+
+
+LOST_RIGHTS = a_role_that_loses_a_right, acls_that_lose_a_right
+
+
 class Drill:
     """`checks` are by the names of their clients. One that has failed is left out from then on."""
 
@@ -279,9 +322,8 @@ class Drill:
 
     def survive(self, t, fault):
         fault(t, self.site)
-        word = fault.__name__.replace("_", "-")
         with concurrent.futures.ThreadPoolExecutor(max(len(self.checks), 1)) as pool:
-            outcomes = {name: pool.submit(check, word) for name, check in self.checks.items()}
+            outcomes = {name: pool.submit(check, word_of(fault)) for name, check in self.checks.items()}
         t.ok(outcomes, "a client is left")
         for name, outcome in outcomes.items():
             if not t.ok(outcome.exception() is None, "%s: %r" % (name, outcome.exception())):

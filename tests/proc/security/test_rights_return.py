@@ -89,8 +89,8 @@ def test_withheld_events(t, shop):
         early = c.take_events()
     owed = [(CHANGED, "/shop/set"), (DELETED, "/shop/gone"), (CHILD, "/shop/dir"), (CHANGED, "/shop/stays"),
             (CHILD, "/shop/stays"), (CHANGED, "/shop/tree")]
-    t.eq(early, [] if shop.means == "role" else [(DELETED, "/shop/gone")], "meanwhile")
-    t.eq(sorted(set(early + c.take_events())), sorted(owed), "afterwards")
+    t.eq(early, [], "meanwhile")
+    t.eq(sorted(set(c.take_events())), sorted(owed), "afterwards")
     shop.root.must("set", "/shop/set", b"again")
     shop.root.must("set", "/shop/quiet", b"first")
     shop.root.must("create", "/shop/tree/open")

@@ -1,0 +1,20 @@
+/* Watches whose client may not read what they are about. */
+#ifndef PANDO_SRV_WITHHELD_H
+#define PANDO_SRV_WITHHELD_H
+
+#include "daemon/core/server/srv_int.h"
+
+/* An event of that type and path is withheld from the watch. */
+void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice path);
+/* The watch has come from another connection, of which nothing is known. */
+void withheld_renewed(struct srv *s, struct watch *w);
+void withheld_identity_added(struct srv *s, struct srv_conn *c);
+void withheld_roles_changed(struct srv *s);
+/* The watch is on that node, or is recursive and above it. */
+void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_node *node);
+/* Call it for every change of an ACL. */
+void withheld_any_acl_changed(struct srv *s);
+/* Due while `reviews_watches` is set. It may remove watches. */
+void withheld_review(struct srv *s, const struct state *view);
+
+#endif
