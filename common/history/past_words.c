@@ -2,6 +2,7 @@
 #include <stdcountof.h>
 
 #include "common/history/past.h"
+#include "common/policy/policy.h"
 #include "schema/wire_gen.h"
 
 #define NAME_OF(names, value)                                                                      \
@@ -213,6 +214,25 @@ static void put_grace_expiry(struct rt_buf *out, const struct pando_change *c)
 	rt_buf_str(out, " ran out");
 }
 
+/* Appends " by user:ann (from 10.0.0.7)", or nothing if that is not known. */
+static void put_terminator(struct rt_buf *out, const struct pando_change *c)
+{
+	size_t named = 0;
+	for (const struct pando_acl *who = c->identities; who->scheme != NULL; who++) {
+		if (strcmp(who->scheme, POLICY_SUPER) != 0)
+			continue;
+		rt_buf_str(out, " by the super user");
+		past_put_client(out, c);
+		return;
+	}
+	for (const struct pando_acl *who = c->identities; who->scheme != NULL; who++)
+		if (strcmp(who->scheme, "ip") != 0)
+			rt_buf_fmt(
+				out, "%s%s:%s", named++ > 0 ? ", " : " by ", who->scheme, who->id);
+	if (named > 0 && c->address != NULL)
+		rt_buf_fmt(out, " (from %s)", c->address);
+}
+
 static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 {
 	if (c->cause == PANDO_CAUSE_SESSION_CLOSED) {
@@ -225,9 +245,8 @@ static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 		return;
 	}
 	if (c->cause == PANDO_CAUSE_SESSION_TERMINATED) {
-		/* An expiry does not record who terminated the session. The session's event before it does. */
-		rt_buf_str(out, c->silence_ms >= 0 ? "terminated" : "ended by the super user");
-		past_put_client(out, c);
+		rt_buf_str(out, c->silence_ms >= 0 ? "terminated" : "ended");
+		put_terminator(out, c);
 		rt_buf_str(out, c->silence_ms >= 0 ? ", and expired after its timeout"
 						   : ", without waiting for its timeout");
 		return;
@@ -353,11 +372,13 @@ static void put_change(struct rt_buf *out, const struct pando_change *c)
 		put_session_end(out, c);
 		return;
 	case PANDO_CHANGE_SESSION_TERMINATED:
-		rt_buf_str(out,
-			c->cause == PANDO_CAUSE_WATCH_REFUSED
-				? "disconnected for good, because a limit refused one of its watches"
-				: "disconnected for good by the super user");
-		past_put_client(out, c);
+		rt_buf_str(out, "disconnected for good");
+		if (c->cause == PANDO_CAUSE_WATCH_REFUSED) {
+			rt_buf_str(out, ", because a limit refused one of its watches");
+			past_put_client(out, c);
+		} else {
+			put_terminator(out, c);
+		}
 		rt_buf_str(out, c->http ? " over HTTP" : "");
 		return;
 	}

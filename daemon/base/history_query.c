@@ -11,6 +11,7 @@ struct history_query *history_query_new(int32_t op, struct rt_slice request, int
 	q->zxid = zxid;
 	q->top_len = UINT32_MAX;
 	rt_buf_init(&q->survivor_lens, SIZE_MAX);
+	rt_buf_init(&q->session_owner, SIZE_MAX);
 	rt_buf_init(&q->request, SIZE_MAX);
 	rt_buf_init(&q->live, SIZE_MAX);
 	rt_buf_init(&q->live_end, SIZE_MAX);
@@ -33,6 +34,7 @@ void history_query_free(struct history_query *q)
 	rt_buf_done(&q->policy);
 	rt_buf_done(&q->acl_entries);
 	rt_buf_done(&q->survivor_lens);
+	rt_buf_done(&q->session_owner);
 	rt_free(q->last_acls);
 	rt_free(q->verdicts);
 	rt_free(q);
@@ -41,8 +43,8 @@ void history_query_free(struct history_query *q)
 size_t history_query_bytes(const struct history_query *q)
 {
 	return sizeof *q + q->request.cap + q->live.cap + q->live_end.cap + q->answer.cap +
-	       q->policy.cap + q->survivor_lens.cap + history_query_last_acl_bytes(q) +
-	       q->verdict_count * sizeof *q->verdicts;
+	       q->policy.cap + q->survivor_lens.cap + q->session_owner.cap +
+	       history_query_last_acl_bytes(q) + q->verdict_count * sizeof *q->verdicts;
 }
 
 void history_query_add_verdict(struct history_query *q, struct history_verdict verdict)

@@ -42,6 +42,7 @@ struct history_query {
 	int64_t top_czxid;     /* of the node that a query for changes names; 0 if there is none */
 	/* In a query for changes, ancestors whose paths are at least this long protect their children's names. */
 	uint32_t top_len;
+	bool needs_session_owner;
 	int64_t wait_until_ms; /* monotonic: a query for changes waits this long for one */
 	/* In a query for nodes, the live nodes that existed at its zxid, as wire_history_node in path order. They begin
 	 * with the cursor's ancestors, and are complete up to live_end; if that is empty, to the end. */
@@ -68,6 +69,8 @@ struct history_query {
 	/* A uint32_t for each change; missing ones are 0. A nonzero one says that a gap may hide ACLs which protect the
 	 * change, unless the ancestor whose path has that length has existed ever since. */
 	struct rt_buf survivor_lens;
+	/* In a query about a session that has ended, its last owner, as a run of wire_acl; else empty. */
+	struct rt_buf session_owner;
 	int64_t unchecked_names_zxid; /* as in disk_history_access */
 };
 

@@ -1,8 +1,11 @@
-/* PANDO_HISTORY_CHANGES: a page of the changes in a range. A page spans no gap, and no change of the access policy. */
+/* PANDO_HISTORY_CHANGES: a page of the changes in a range. A page spans no gap. Its changes are all under
+ * one access policy, by which the shard judges them. */
 #include "daemon/history/history_int.h"
 
 struct page {
 	struct history *history;
+	struct history_query *query;
+	int64_t policy_zxid, next_policy_zxid; /* of its first change */
 	const struct wire_history_changes_request *request;
 	int64_t top_czxid;
 	bool takes_folds;
@@ -122,6 +125,19 @@ static bool is_bare_ancestor(const struct wire_history_change *c, struct rt_slic
 	       c->before.stat.data_length == 0 && c->after.stat.data_length == 0;
 }
 
+/* The first change chooses the policy, so a span without changes costs no page. */
+static bool shares_policy(struct page *p, int64_t zxid)
+{
+	struct file_row next;
+	if (p->count > 0)
+		return zxid >= p->policy_zxid && zxid < p->next_policy_zxid;
+	p->policy_zxid = query_set_policy(p->history, p->query, zxid);
+	bool has_next = !p->scan.backwards && file_get(p->history->file, TABLE_POLICIES,
+						      SEEK_AT_OR_AFTER, zxid + 1, &next);
+	p->next_policy_zxid = has_next ? next.id : INT64_MAX;
+	return true;
+}
+
 static bool collect(void *arg, const struct record *record)
 {
 	struct page *p = arg;
@@ -140,6 +156,8 @@ static bool collect(void *arg, const struct record *record)
 		p->elsewhere_count += by_author && !is_bare_ancestor(&c, p->request->path);
 		return true;
 	}
+	if (!shares_policy(p, c.zxid))
+		return false;
 	if ((p->request->flags & WIRE_HISTORY_FLAG_COMMANDS) == 0)
 		(void)command_take(&c.identities, &(struct wire_command){ 0 });
 	if (c.kind == WIRE_HISTORY_KIND_CREATED &&
@@ -257,20 +275,6 @@ static bool begins_in_fold(struct history *h, struct page *p)
 	return true;
 }
 
-static void avoid_policy_changes(struct history *h, struct history_query *q, struct page *p)
-{
-	const struct scan *s = &p->scan;
-	struct file_row next;
-	if (s->backwards) {
-		int64_t since = query_set_policy(h, q, s->to.zxid - (s->to.index == 0));
-		shorten(p, (struct wire_history_position){ since, 0 }, WIRE_HISTORY_STOP_MORE);
-		return;
-	}
-	query_set_policy(h, q, s->from.zxid);
-	if (file_get(h->file, TABLE_POLICIES, SEEK_AT_OR_AFTER, s->from.zxid + 1, &next))
-		shorten(p, (struct wire_history_position){ next.id, 0 }, WIRE_HISTORY_STOP_MORE);
-}
-
 static bool is_empty(const struct scan *s) { return position_compare(s->from, s->to) >= 0; }
 
 /* Sets the range that this page can cover. */
@@ -295,11 +299,33 @@ static int32_t plan(struct history *h, struct history_query *q, struct page *p)
 	if (s->backwards)
 		shorten(p, oldest, WIRE_HISTORY_STOP_OLDEST);
 	int32_t err = avoid_gaps(h, p);
-	if (err != ZK_OK || is_empty(s))
-		return err;
-	ASSERT(h->file != NULL); /* H1: no change is missing */
-	avoid_policy_changes(h, q, p);
-	return ZK_OK;
+	ASSERT(err != ZK_OK || is_empty(s) || h->file != NULL); /* H1: no change is missing */
+	return err;
+}
+
+static bool take_owner(void *arg, const struct record *record)
+{
+	struct page *p = arg;
+	const struct wire_history_change *c = &record->change;
+	if (change_is_of_node(c) || c->session_id != p->request->session_id)
+		return true;
+	if (c->kind == WIRE_HISTORY_KIND_SESSION_ENDED && c->after.acl.count > 0)
+		rt_buf_put(&p->query->session_owner, c->after.acl.p, c->after.acl.bytes);
+	return false;
+}
+
+/* Only a session's last event has its whole owner, and that may be on another page. */
+static void find_session_owner(struct history *h, struct page *p)
+{
+	struct scan last = { .from = position_after(h->meta.oldest_zxid),
+		.to = position_after(h->meta.zxid),
+		.backwards = true,
+		.visit = take_owner,
+		.arg = p };
+	keys_add_session(h, &last.keys, KEY_SESSION, p->request->session_id);
+	rt_buf_clear(&p->query->session_owner);
+	h->work_bytes = (int64_t)h->options.work_bytes;
+	(void)scan_run(h, &last);
 }
 
 int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_ms)
@@ -311,6 +337,7 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 	bool backwards = (request.flags & WIRE_HISTORY_FLAG_BACKWARDS) != 0;
 	bool is_partial = (request.flags & WIRE_HISTORY_FLAG_PARTIAL) != 0;
 	struct page p = { .history = h,
+		.query = q,
 		.request = &request,
 		.top_czxid = q->top_czxid,
 		.takes_folds = backwards && is_partial,
@@ -330,6 +357,8 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 		p.stop = p.has_met_fold ? WIRE_HISTORY_STOP_GAP : WIRE_HISTORY_STOP_MORE;
 	else if (backwards && p.stop == WIRE_HISTORY_STOP_END && begins_in_fold(h, &p))
 		p.stop = WIRE_HISTORY_STOP_GAP;
+	if (q->needs_session_owner && p.count > 0)
+		find_session_owner(h, &p);
 	incarnations_trace(h, &p.incarnations, rt_buf_view(&p.changes), q);
 	struct wire_history_changes_response a = {
 		.changes = { p.changes.p, (uint32_t)p.changes.len, p.count },

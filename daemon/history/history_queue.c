@@ -18,6 +18,8 @@
  *    them gets an error or a warning, and never a wrong answer. */
 #include "daemon/history/history_queue.h"
 
+#include <stdcountof.h>
+
 #include "common/text/command_record.h"
 #include "daemon/base/history_query.h"
 #include "daemon/base/session_logins.h"
@@ -52,6 +54,10 @@ void history_queue_done(struct history_queue *q)
 	rt_buf_done(&q->policy);
 	rt_buf_done(&q->proved);
 	rt_buf_done(&q->identities);
+	for (size_t i = 0; i < countof(q->terminators); i++) {
+		rt_buf_done(&q->terminators[i].address);
+		rt_buf_done(&q->terminators[i].identities);
+	}
 }
 
 bool history_queue_is_filling(const struct history_queue *q)
@@ -591,6 +597,32 @@ static void make_unrecorded(struct record *record)
 	record->parent = (struct disk_history_record){ 0 };
 }
 
+static void note_terminator(struct history_queue *q, const struct wire_history_change *change)
+{
+	struct terminator *t = &q->terminators[q->next_terminator++ % countof(q->terminators)];
+	struct rt_vec identities = change->identities;
+	(void)command_take(&identities, &(struct wire_command){ 0 });
+	rt_buf_done(&t->address);
+	rt_buf_done(&t->identities);
+	*t = (struct terminator){ change->session_id, { .max = SIZE_MAX }, { .max = SIZE_MAX },
+		identities.count };
+	rt_buf_slice(&t->address, change->address);
+	rt_buf_put(&t->identities, identities.p, identities.bytes);
+}
+
+/* Gives an expiry's changes to whoever ended the session. After a restart, only the session's own event names them. */
+static void name_terminator(const struct history_queue *q, struct wire_history_change *change)
+{
+	for (size_t i = 0; i < countof(q->terminators); i++) {
+		const struct terminator *t = &q->terminators[i];
+		if (t->session_id != change->session_id || t->session_id == 0)
+			continue;
+		change->address = rt_buf_view(&t->address);
+		change->identities = (struct rt_vec){ rt_buf_view(&t->identities).p,
+			(uint32_t)t->identities.len, t->identity_count };
+	}
+}
+
 static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 	const struct feed_entry *e, const struct history_head *before)
 {
@@ -616,6 +648,10 @@ static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 			continue;
 		}
 		describe(e, identities, ch, &record);
+		if (record.change.kind == WIRE_HISTORY_KIND_SESSION_TERMINATED && !e->revokes)
+			note_terminator(q, &record.change);
+		else if (e->cause == WIRE_CAUSE_SESSION_TERMINATED && e->silence_ms >= 0)
+			name_terminator(q, &record.change);
 		if (is_left_out(q, &record.change)) {
 			if (!needs_marker || has_unrecorded)
 				continue;

@@ -108,6 +108,13 @@ struct history_queue {
 	bool is_of_command; /* the last entry belongs to a recorded command */
 	bool may_shorten;   /* the level allows the short form */
 	bool may_store_apart;
+	/* Who has ended the latest sessions that now wait for their expiry, which itself has no author. */
+	struct terminator {
+		int64_t session_id;
+		struct rt_buf address, identities;
+		int32_t identity_count;
+	} terminators[64];
+	size_t next_terminator;
 	struct digest_names digest_names;
 	int64_t purge_zxid; /* the newest that has been queued */
 	uint64_t recorded_changes, folded_changes, dropped_changes;

@@ -57,7 +57,7 @@ enum pando_change_kind {
 	PANDO_CHANGE_SESSION_OPENED = 5,   /* a session began */
 	PANDO_CHANGE_SESSION_ATTACHED = 6, /* its client reconnected */
 	PANDO_CHANGE_SESSION_ENDED = 7,    /* it ended */
-	/* By the super user; it ends then, or after its timeout. */
+	/* By its owner or an administrator; it ends then, or after its timeout. */
 	PANDO_CHANGE_SESSION_TERMINATED = 8
 };
 

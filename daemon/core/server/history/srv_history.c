@@ -72,6 +72,8 @@ static int32_t prepare_changes(
 		request.scope == WIRE_HISTORY_SCOPE_SESSION_ALL) {
 		if (request.session_id != c->session_id) /* a session knows its own paths */
 			q->top_len = 1;
+		q->needs_session_owner = !conn_caller(s, c)->is_super &&
+					 conn_caller(s, c)->is_named;
 		return check_session(s, c, view, request.session_id);
 	}
 	q->top_len = request.path.len;

@@ -209,19 +209,14 @@ static void hide_unchecked_names(struct viewer *v, struct wire_history_change *c
 }
 
 /* A session has no owner yet when it opens. So once it has ended, the caller owns it if it owns its last event. */
-static int64_t owned_session(const struct viewer *v, struct rt_vec changes, int64_t id)
+static int64_t owned_session(const struct viewer *v, int64_t id)
 {
 	const struct access_caller *who = conn_caller(v->s, v->c);
 	struct state_session_info live;
 	if (state_session_info(v->view, id, &live))
 		return state_session_is_owned(v->view, id, who) ? id : 0;
-	struct rt_reader r = rt_reader_of_vec(changes);
-	for (struct wire_history_change c;
-		rt_left(&r) > 0 && wire_history_change_decode(&r, &c) == 0;)
-		if (c.kind == WIRE_HISTORY_KIND_SESSION_ENDED && c.session_id == id &&
-			access_owns(who, recorded(c.after.acl).entries))
-			return id;
-	return 0;
+	const struct rt_buf *owner = &v->query->session_owner;
+	return owner->len > 0 && access_owns(who, rt_buf_view(owner)) ? id : 0;
 }
 
 static bool may_monitor(const struct viewer *v)
@@ -294,8 +289,10 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 	bool is_partial = (request.flags & WIRE_HISTORY_FLAG_PARTIAL) != 0;
 	if (is_partial && wire_history_folds_decode(&answered, &folds) != 0)
 		return ZK_SYSTEM_ERROR;
+	if (request.scope == WIRE_HISTORY_SCOPE_SESSION ||
+		request.scope == WIRE_HISTORY_SCOPE_SESSION_ALL)
+		v->owned_session = owned_session(v, request.session_id);
 	if (request.scope == WIRE_HISTORY_SCOPE_SESSION) {
-		v->owned_session = owned_session(v, a.changes, request.session_id);
 		if (v->owned_session == 0 && request.session_id != v->c->session_id &&
 			a.changes.count > 0 &&
 			conn_access(v->s, v->c, POLICY_MONITOR, rt_slice_str("/")).roles ==
