@@ -7,13 +7,16 @@ subdir('locks')
 subdir('services')
 subdir('secrets')
 subdir('settings')
+if with_programs
+  subdir('policy')
+endif
 subdir('history')
 if with_programs
   subdir('files')
   subdir('lock_guard')
   subdir('write_guard')
+  subdir('unpack')
   subdir('audit')
   subdir('backup')
-  subdir('policy')
   subdir('accounts')
 endif

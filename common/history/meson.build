@@ -7,7 +7,7 @@ past_decode_dep = declare_dependency(link_with: past_decode_lib, include_directo
 if not with_programs
   subdir_done()
 endif
-past_deps = [past_decode_dep, locks_dep, settings_dep, text_dep, values_dep]
+past_deps = [past_decode_dep, locks_dep, policy_dep, settings_dep, text_dep, values_dep]
 past_lib = static_library('pando_past', 'node_class.c', 'past_changeset.c', 'past_authors.c', 'past_diff.c',
   'past_plan.c', 'past_point.c', 'past_restore.c', 'past_survey.c', 'past_tenure.c',
   'past_extent.c', 'past_halves.c', 'past_id.c', 'past_txn.c', 'past_undo.c', 'past_words.c',

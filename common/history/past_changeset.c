@@ -3,11 +3,15 @@
 #include <search.h>
 #include <string.h>
 
+#include "common/policy/policy_change.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 enum { PAUSE_MS = 5000, DELETE_PAUSE_MS = 60000, PATH_BYTES_MAX = 32 << 20 };
+enum { ROLES_BYTES_MAX = 600 };
 enum { CREATES = 1, DELETES = 2, CHANGES = 4, SYSTEM = 8 };
 
 /* ---- One changeset ---- */
@@ -74,6 +78,28 @@ void past_changeset_count_system(
 	changeset->system |= past_system_of(change);
 }
 
+static struct rt_slice data_of(const struct pando_past_node *node)
+{
+	return node != NULL ? rt_slice_of(node->data, node->data_len) : rt_slice_str("");
+}
+
+void past_changeset_explain_roles(
+	struct past_changeset *changeset, const struct pando_change *change)
+{
+	if (past_match_who(&changeset->who, change) == PAST_BY_OTHER ||
+		(change->after ?: change->before)->unknown != 0)
+		return;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
+	policy_describe_change(data_of(change->before), data_of(change->after), "; ", &text);
+	if (text.len == 0)
+		return;
+	char *all = changeset->roles != NULL
+			    ? rt_format("%s; %s", changeset->roles, rt_buf_text(&text))
+			    : rt_strdup(rt_buf_text(&text));
+	rt_free(changeset->roles);
+	changeset->roles = all;
+}
+
 void past_changeset_merge(struct past_changeset *changeset, const struct past_changeset *other)
 {
 	bool is_system = past_changeset_size(other) == 0;
@@ -100,6 +126,7 @@ struct past_changeset past_changeset_copy(const struct past_changeset *changeset
 	copy.address = rt_strdup(copy.address);
 	copy.identities = past_copy_acl(copy.identities);
 	copy.top = rt_strdup(copy.top);
+	copy.roles = rt_strdup(copy.roles);
 	copy.paths = (struct past_places){ 0 };
 	return copy;
 }
@@ -114,6 +141,13 @@ static void describe_system(struct rt_buf *out, const struct past_changeset *cha
 	} else {
 		past_put_system(out, changeset->system);
 	}
+	if (changeset->roles == NULL)
+		return;
+	size_t len = strnlen(changeset->roles, ROLES_BYTES_MAX);
+	while (changeset->roles[len] != '\0' && len > 0 && changeset->roles[len] != ' ')
+		len--;
+	rt_buf_fmt(out, " [%.*s%s]", (int)len, changeset->roles,
+		changeset->roles[len] != '\0' ? " ..." : "");
 }
 
 void past_changeset_describe(struct rt_buf *out, const struct past_changeset *changeset)
@@ -151,6 +185,7 @@ void past_changeset_done(struct past_changeset *changeset)
 	rt_free(changeset->identities);
 	rt_free(changeset->verb);
 	rt_free(changeset->top);
+	rt_free(changeset->roles);
 	past_places_done(&changeset->paths);
 	*changeset = (struct past_changeset){ 0 };
 }

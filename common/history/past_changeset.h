@@ -24,6 +24,7 @@ struct past_changeset {
 	int64_t first_zxid, last_zxid, first_ms, last_ms;
 	size_t created, deleted, changed; /* outside /zookeeper */
 	unsigned system;                  /* bits of enum past_system */
+	char *roles;                      /* from past_changeset_explain_roles, or NULL */
 	bool has_several_nodes;
 	/* False if it only prepared for the newest changeset, for example by creating the nodes changed there. */
 	bool stands_apart;
@@ -40,6 +41,10 @@ void past_changeset_init(
 void past_changeset_count(struct past_changeset *changeset, const struct pando_change *change);
 /* Likewise for any change in /zookeeper. */
 void past_changeset_count_system(
+	struct past_changeset *changeset, const struct pando_change *change);
+/* A listing reads no data, so what a changeset with PAST_ROLES has done to them takes another query. This takes a change
+ * of POLICY_PATH, with its data, from the changeset's range of zxids. */
+void past_changeset_explain_roles(
 	struct past_changeset *changeset, const struct pando_change *change);
 /* Adds the changes of another, which has some. A range grows to cover them. */
 void past_changeset_merge(struct past_changeset *changeset, const struct past_changeset *other);

@@ -4,17 +4,24 @@
 
 #include "schema/runtime/rt_mem.h"
 
-static int by_role(const void *a, const void *b)
+int policy_rule_order(const struct policy_rule *x, const struct policy_rule *y)
 {
-	const struct policy_rule *x = a, *y = b;
-	if (x->role_number != y->role_number)
-		return x->role_number < y->role_number ? -1 : 1;
-	int order = (x->rights == 0) - (y->rights == 0);
+	int order = policy_order(x->role, y->role);
+	if (order == 0)
+		order = (x->rights == 0) - (y->rights == 0);
 	if (order == 0)
 		order = policy_order(x->target, y->target);
 	if (order == 0)
 		order = policy_order(x->keys.from, y->keys.from);
 	return order != 0 ? order : policy_order(x->keys.to, y->keys.to);
+}
+
+static int by_role(const void *a, const void *b) { return policy_rule_order(a, b); }
+
+static int by_limited_role(const void *a, const void *b)
+{
+	return policy_order(
+		((const struct policy_limits *)a)->role, ((const struct policy_limits *)b)->role);
 }
 
 void policy_draft_replace(struct policy_draft *r, const struct policy *from)
@@ -97,8 +104,10 @@ void policy_draft_remove(struct policy_draft *r, uint32_t index)
 	memmove(r->rules + index, r->rules + index + 1, (r->count - index) * sizeof *r->rules);
 }
 
-void policy_draft_print(const struct policy_draft *r, struct rt_buf *text)
+void policy_draft_print(struct policy_draft *r, struct rt_buf *text)
 {
+	qsort(r->rules, r->count, sizeof *r->rules, by_role);
+	qsort(r->limited, r->limited_count, sizeof *r->limited, by_limited_role);
 	rt_buf_fmt(text, "mode %s\n", policy_mode_name(r->mode));
 	for (const struct policy_rule *rule = r->rules; rule < r->rules + r->count; rule++) {
 		char rights[POLICY_RIGHTS + 1];

@@ -10,7 +10,7 @@ struct policy_draft {
 	struct policy *policy; /* before the edit */
 
 	enum policy_mode mode;
-	struct policy_rule *rules; /* by role, grants first; then those that were added */
+	struct policy_rule *rules; /* in policy_rule_order; then those that were added */
 	uint32_t count;
 	/* By role. There is space for one more, and some may have no limit left. */
 	struct policy_limits *limited;
@@ -21,13 +21,15 @@ struct policy_draft {
 bool policy_draft_init(
 	struct policy_draft *r, struct rt_slice text, struct policy_error *ret_error);
 void policy_draft_done(struct policy_draft *r); /* a zeroed one is fine */
-/* Appends the new text, which may be over a limit. */
-void policy_draft_print(const struct policy_draft *r, struct rt_buf *text);
+/* Appends the new text, which may be over a limit. It sorts the draft, so texts differ only where rules do. */
+void policy_draft_print(struct policy_draft *r, struct rt_buf *text);
 
 /* Whether a rule or a limit names the role. */
 bool policy_draft_has_role(const struct policy_draft *r, struct rt_slice role);
 /* The role's limits, or NULL. */
 struct policy_limits *policy_draft_limits_of(const struct policy_draft *r, struct rt_slice role);
+/* Sorts by role, with its grants before its bindings, and then by target. */
+int policy_rule_order(const struct policy_rule *x, const struct policy_rule *y);
 /* Whether two rules differ at most in the rights that they grant. */
 bool policy_rule_is_same(const struct policy_rule *x, const struct policy_rule *y);
 

@@ -114,3 +114,15 @@ struct spelling_choice key_spelling_choose(struct key_root root, const struct sp
 	}
 	return (struct spelling_choice){ meant, 0 };
 }
+
+const char *key_spelling_refusal(struct key_root root, const char *path, bool is_set)
+{
+	if (key_path_is_reserved(root.path, rt_slice_str(path)))
+		return "only the server writes a keyspace's leases and lock delays; "
+		       "end a lease with `etcdctl lease revoke`, or by destroying Consul's session";
+	if (rt_slice_is(root.path, path))
+		return "the root of a keyspace has no data and cannot be deleted; name what is below it";
+	return is_set && !names_a_key(path)
+		       ? "a directory of a keyspace has no data; the name of a key ends in ="
+		       : NULL;
+}

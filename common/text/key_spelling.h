@@ -32,6 +32,9 @@ bool key_spelling_is_unslashed(struct key_root root, const char *path);
 /* The path for a new key or directory, for rt_free. One that ends in =, or is in no keyspace, stays as it is. */
 char *key_spelling_of_new(struct key_root root, const char *path, bool is_key, bool is_unslashed);
 
+/* Why no client may delete a path of this keyspace, or with `is_set` give it data; NULL if one may. Static. */
+const char *key_spelling_refusal(struct key_root root, const char *path, bool is_set);
+
 enum { LEASE_SPELLING_SIZE = 40 };
 /* A lease's id as etcdctl writes it, or as Consul writes a session's. */
 void key_spelling_of_lease(int64_t id, bool is_session, char ret[LEASE_SPELLING_SIZE]);

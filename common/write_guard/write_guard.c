@@ -1,8 +1,11 @@
 #include "common/write_guard/write_guard.h"
 
 #include "common/secrets/cipher_text.h"
+#include "common/text/properties.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_auto.h"
+#include "schema/runtime/rt_mem.h"
 
 enum earlier { SET, CREATED, CREATED_CONTAINER, CREATED_BELOW, DELETED };
 
@@ -78,6 +81,37 @@ const char *guard_layer_exposes(const struct pairs *stored, const struct pairs *
 	return NULL;
 }
 
+/* A layer skips a line such as "key: value", but would still store it. */
+static const char *exposed_in_java_syntax(const struct pairs *stored, struct rt_slice text)
+{
+	struct properties reader;
+	const char *key = NULL;
+	properties_init(&reader, text, SIZE_MAX);
+	for (struct property line; key == NULL && properties_next(&reader, &line);) {
+		if (line.error != PROPERTY_OK || line.value.len == 0 || is_secret(line.value))
+			continue;
+		AUTO(rt_freep) char *name = rt_text_of(line.key.p, line.key.len);
+		const struct pair *old = pairs_find(stored, name);
+		key = old != NULL && is_secret(rt_slice_str(old->value)) ? old->key : NULL;
+	}
+	properties_done(&reader);
+	return key;
+}
+
+/* The first property whose secret the layer has under a name that it did not have before. */
+static const char *moved_secret(const struct pairs *stored, const struct pairs *layer)
+{
+	for (const struct pair *new = layer->v; new < layer->v + layer->count; new ++) {
+		if (!is_secret(rt_slice_str(new->value)) ||
+			strcmp(pairs_get(stored, new->key) ?: "", new->value) == 0)
+			continue;
+		for (const struct pair *old = stored->v; old < stored->v + stored->count; old++)
+			if (strcmp(old->value, new->value) == 0)
+				return old->key;
+	}
+	return NULL;
+}
+
 static void check_secrets(
 	const struct guarded_set *set, struct rt_slice stored, struct set_verdict *verdict)
 {
@@ -91,6 +125,12 @@ static void check_secrets(
 				  pairs_read(&after, (const char *)set->data.p, set->data.len));
 	ASSERT(has_memory);
 	const char *key = guard_layer_exposes(&before, &after);
+	if (key == NULL && set->data.len > 0)
+		key = exposed_in_java_syntax(&before, set->data);
+	if (key == NULL) {
+		key = moved_secret(&before, &after);
+		verdict->moves_secret = key != NULL;
+	}
 	verdict->exposes_secret = key != NULL;
 	if (key != NULL) {
 		size_t len = strnlen(key, GUARD_PROPERTY_SIZE - 1);

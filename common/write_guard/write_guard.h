@@ -1,7 +1,7 @@
 /* The rules that guard a write, for the command and the HTTP API alike:
  *
  * - A set makes a container persistent, or the server would delete the value with it.
- * - A plain value does not replace a secret.
+ * - A plain value does not replace a secret, and a layer's secret keeps its name, to which it is bound.
  * - A recursive delete spares a lock that is in use, as node_use.h recognises one.
  *
  * A server that has guards (daemon/core/state/state_guard.h) checks them as it writes. So a set needs no read, unless
@@ -54,7 +54,8 @@ struct set_target {
 };
 
 struct set_verdict {
-	bool exposes_secret;                /* so the set must not be sent */
+	bool exposes_secret; /* so the set must not be sent */
+	bool moves_secret;   /* with that: the harm is that the secret would get another name */
 	char property[GUARD_PROPERTY_SIZE]; /* the start of that secret's name in a layer, or "" */
 	int32_t version;                    /* to send */
 	bool is_retried; /* after BAD_VERSION, which then comes from the guard's condition */

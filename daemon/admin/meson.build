@@ -5,7 +5,7 @@ endif
 
 admin_deps = [conf_dep, node_dep, os_dep, server_dep]
 admin_lib = static_library('pando_admin', 'admin_metrics.c', 'admin_members.c', 'admin_standing.c',
-  'admin_formats.c', 'admin_timing.c', 'admin_viewer.c', 'admin_words.c',
+  'admin_formats.c', 'admin_timing.c', 'admin_viewer.c', 'admin_watchers.c', 'admin_words.c',
   'admin_clients.c', 'admin_commands.c', 'admin_ensemble.c', 'admin_health.c', 'admin_layout.c',
   c_args: '-DPANDO_BUILD_DATE="@0@"'.format(build_date.stdout().strip()),
   include_directories: root_inc, dependencies: admin_deps)

@@ -2,6 +2,7 @@
  * KiB equally, with at least 256 bytes each. The directories and lock delays of a large write of keys get no lines. */
 #include "daemon/audit/audit_entry.h"
 
+#include "common/policy/policy_change.h"
 #include "common/secrets/cipher_text.h"
 #include "daemon/core/state/view.h"
 #include "schema/disk_gen.h"
@@ -48,6 +49,20 @@ static void put_changed_accounts(struct rt_buf *out, const struct change_node *n
 		audit_put_text(out, "detail", rt_slice_of(text.p, text.len), TEXT_BYTES);
 	accounts_free(before);
 	accounts_free(after);
+}
+
+/* The policy's own text is not logged, because it binds roles to digest hashes. */
+static void put_changed_roles(struct rt_buf *out, const struct change *change)
+{
+	const struct change_node *node = &change->node;
+	struct rt_slice before = { 0 }, after = { 0 };
+	*(change->kind == CHANGE_DELETED ? &before : &after) = rt_blob_slice(node->data);
+	if (change->kind == CHANGE_DATA && node->past != NULL)
+		before = node->past->data;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
+	policy_describe_change(before, after, "; ", &text);
+	if (text.len > 0)
+		audit_put_text(out, "detail", rt_buf_view(&text), TEXT_BYTES);
 }
 
 /* NULL for a change that makes no line. */
@@ -177,10 +192,10 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 		audit_put_text(out, "znode", node->path, TEXT_BYTES);
 		put_changed_accounts(out, node);
 	} else if (state_change_is_policy(change)) {
-		/* The policy's text is not logged, because it binds roles to digest hashes. */
 		audit_put_what(out, "admin",
 			change->kind == CHANGE_DELETED ? "deleteRoles" : "setRoles", "success");
 		audit_put_text(out, "znode", node->path, TEXT_BYTES);
+		put_changed_roles(out, change);
 	} else {
 		audit_put_what(out, "write", operation, "success");
 		audit_put_text(out, "znode", node->path, TEXT_BYTES);

@@ -1,4 +1,6 @@
+#include "common/text/key_spelling.h"
 #include "common/write_guard/write_guard.h"
+#include "daemon/core/state/keys/keyspace.h"
 #include "daemon/run/run_int.h"
 
 #include <errno.h>
@@ -56,6 +58,33 @@ struct run_http {
 	struct io_gather *gather; /* the monitor's, while one is under way */
 };
 
+static void add_refusals(const struct state *state, const char *path, struct api_glance *found)
+{
+	const struct keyspace *ks;
+	if (path_reserved(rt_slice_str(path)) ||
+		path_is_within(rt_slice_str(path), rt_slice_str(KEYSPACES_PATH)))
+		found->undeletable = "this node is the server's own, and cannot be deleted";
+	for (uint32_t id = 0; (ks = keyspace_at(state, id)) != NULL; id++) {
+		const struct key_root root = { .path = keyspace_info(ks).root };
+		if (!path_is_within(rt_slice_str(path), root.path))
+			continue;
+		found->undeletable = key_spelling_refusal(root, path, false);
+		found->unsettable = key_spelling_refusal(root, path, true);
+		found->is_key = found->unsettable == NULL;
+	}
+}
+
+static bool is_ending(void *run, int64_t session_id)
+{
+	struct run *r = run;
+	struct state_session_info info;
+	os_rwlock_read(&r->tree);
+	const struct state *state = node_state(r->data.node);
+	bool is = state != NULL && state_session_info(state, session_id, &info) && info.terminated;
+	os_rwlock_unlock(&r->tree);
+	return is;
+}
+
 static struct api_glance glance(void *run, const char *path)
 {
 	struct run *r = run;
@@ -66,8 +95,12 @@ static struct api_glance glance(void *run, const char *path)
 	if (node != NULL) {
 		struct base_stat stat;
 		state_node_stat(state, node, &stat);
-		found = (struct api_glance){ true, state_node_ttl_ms(node) < 0,
-			guard_sees_secret(path, state_node_data(node)), stat.version, stat.mzxid };
+		found = (struct api_glance){ .exists = true,
+			.is_container = state_node_ttl_ms(node) < 0,
+			.has_secret = guard_sees_secret(path, state_node_data(node)),
+			.version = stat.version,
+			.mzxid = stat.mzxid };
+		add_refusals(state, path, &found);
 	}
 	os_rwlock_unlock(&r->tree);
 	return found;
@@ -114,7 +147,7 @@ static void on_started(struct http_thread *t)
 	port_hub_set_defers(t->hub, defers, r);
 	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
 		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ level_of, r });
-	api_set_tree(t->api, (struct api_tree){ glance, checks_logins, r });
+	api_set_tree(t->api, (struct api_tree){ glance, is_ending, checks_logins, r });
 	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
 	etcd_start(t->etcd, t->hub);
 	consul_start(t->consul, t->hub);

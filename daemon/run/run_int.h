@@ -202,7 +202,7 @@ void words_answer_early(struct run *r, struct srv *shard, const struct srv_word 
 
 /* run_words.c: words_part is called on every I/O thread, the others on the asker's; words_finish under the tree's lock
  * for reading. */
-void words_begin(struct run_io *io, const struct srv_word *word);
+void words_begin(struct run_io *io, const struct srv_word *word, struct rt_slice path);
 void words_part(struct run_io *io, struct io_gather *g);
 void words_finish(struct run_io *io, struct io_gather *g);
 /* Sends g, whose part and way back are set, to every shard; each may add line_bytes. It is freed when it is back. */

@@ -43,6 +43,7 @@ struct io_gather {
 		letters[LIMIT_IO_THREADS]; /* one for each shard, then the first for the way back */
 	struct srv_word word;
 	void (*part)(struct srv *shard, struct rt_buf *lines); /* or NULL */
+	struct rt_buf path; /* whose watchers are wanted; else empty */
 	struct run_mail *reply_to;
 	int reply_kind;
 	atomic_uint left;

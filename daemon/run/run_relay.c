@@ -26,7 +26,7 @@ void relay_question(struct replica_shard *shard, struct srv_message *m)
 	} else if (m->kind == SRV_LOGIN) {
 		login_ask(io->logins, &m->auth);
 	} else if (m->kind == SRV_WORD) {
-		words_begin(io, &m->word);
+		words_begin(io, &m->word, rt_buf_view(&m->buf));
 	} else if (m->kind == SRV_ACCESS) {
 		say(RUN_CONF_WARN, "%.*s", (int)m->buf.len, (const char *)m->buf.p);
 	} else {

@@ -3,6 +3,7 @@
 #include "daemon/run/run_int.h"
 
 #include "daemon/admin/admin.h"
+#include "daemon/admin/admin_watchers.h"
 #include "daemon/front/etcd/etcd.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -148,7 +149,7 @@ void words_answer_early(
 	(void)answer_at_once(r, shard, asked, refused, false);
 }
 
-void words_begin(struct run_io *io, const struct srv_word *asked)
+void words_begin(struct run_io *io, const struct srv_word *asked, struct rt_slice path)
 {
 	struct run *r = io->run;
 	if (answer_at_once(r, io->shard.srv, asked, &io->refused, true))
@@ -159,6 +160,9 @@ void words_begin(struct run_io *io, const struct srv_word *asked)
 	struct io_gather *g = rt_calloc(1, sizeof *g);
 	g->word = *asked;
 	g->part = words_find(asked->word)->part;
+	rt_buf_init(&g->path, SIZE_MAX);
+	if (words_find(asked->word)->print == watchers_print)
+		rt_buf_slice(&g->path, path.len > 0 ? path : rt_slice_str("/"));
 	g->reply_to = &io->mail;
 	g->reply_kind = IO_GATHERED;
 	gather_begin(r, g, (size_t)r->conf->max_reply_bytes);
@@ -169,6 +173,7 @@ void gather_free(const struct run *r, struct io_gather *g)
 	for (uint32_t i = 0; i < r->io_count; i++)
 		rt_buf_done(&g->lines[i]);
 	rt_buf_done(&g->tenants);
+	rt_buf_done(&g->path);
 	rt_free(g);
 }
 
@@ -190,6 +195,8 @@ void words_part(struct run_io *io, struct io_gather *g)
 	srv_stats(io->shard.srv, &g->stats[n]);
 	if (g->part != NULL)
 		g->part(io->shard.srv, &g->lines[n]);
+	if (g->path.len > 0)
+		watchers_gather(io->shard.srv, rt_buf_view(&g->path), &g->lines[n]);
 	if (atomic_fetch_sub(&g->left, 1) > 1)
 		return;
 	tenants_report(io->run->clients.tenants, &g->tenants);

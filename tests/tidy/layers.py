@@ -84,7 +84,7 @@ LAYERS = {
                           ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/core/node/node.h",
-                 "daemon/core/server/srv.h",
+                 "daemon/core/server/srv.h", "daemon/core/server/srv_watchers.h",
                  "daemon/audit/audit_stats.h", "daemon/history/history_stats.h",
                  "daemon/front/etcd/etcd_stats.h", "daemon/net/http/http_stats.h", "daemon/net/tls/tls_stats.h",
                  "config.h"],

@@ -3,7 +3,7 @@ server_sources = files(
   'admit/srv_memory.c', 'srv_read.c',
   'srv_reconfig.c', 'srv_renew.c', 'srv_reply.c', 'srv_request.c', 'srv_sync.c', 'srv_write.c',
   'srv_access.c', 'srv_accounts.c', 'srv_copies.c', 'srv_visibility.c', 'keys/srv_keys_past.c', 'srv_audit.c',
-  'srv_auth.c', 'srv_backup.c', 'srv_watch.c', 'srv_withheld.c', 'srv_word.c',
+  'srv_auth.c', 'srv_backup.c', 'srv_watch.c', 'srv_watchers.c', 'srv_withheld.c', 'srv_word.c',
   'srv_command.c', 'srv_defer.c', 'srv_grace.c', 'srv_latency.c', 'srv_output.c', 'srv_page.c',
   'srv_past_policy.c',
   'srv_callers.c', 'srv_internal.c', 'srv_message.c', 'srv_multi_read.c',

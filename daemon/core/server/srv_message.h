@@ -23,7 +23,7 @@ enum srv_message_kind {
 	SRV_HISTORY,  /* history */
 	SRV_KEY_PAGE, /* page, for the archive */
 	SRV_LOGIN,    /* auth; see srv_auth_answer */
-	SRV_WORD,     /* word; see srv_word_answer */
+	SRV_WORD,     /* word, and as buf its path, if any; see srv_word_answer */
 	SRV_NOTICE,   /* buf: a line for the log, whose rate the driver has to limit */
 	SRV_ACCESS,   /* buf: one about a refusal or a new policy, which is limited already */
 };

@@ -3,22 +3,24 @@
 #include "daemon/core/server/srv_int.h"
 
 /* False if the bytes are not four letters. */
-static bool ask(struct srv *s, const struct srv_conn *c, struct rt_slice bytes)
+static bool ask(
+	struct srv *s, const struct srv_conn *c, struct rt_slice bytes, struct rt_slice path)
 {
 	if (bytes.len != 4)
 		return false;
 	for (uint32_t i = 0; i < bytes.len; i++)
 		if (bytes.p[i] < 'a' || bytes.p[i] > 'z')
 			return false;
-	struct srv_word *word = &message_add(s, SRV_WORD)->word;
-	word->conn = conn_token(c);
-	memcpy(word->word, bytes.p, bytes.len);
+	struct srv_message *m = message_add(s, SRV_WORD);
+	m->word.conn = conn_token(c);
+	memcpy(m->word.word, bytes.p, bytes.len);
+	rt_buf_slice(&m->buf, path);
 	return true;
 }
 
 bool word_begin(struct srv *s, struct srv_conn *c, struct rt_slice bytes)
 {
-	if (!ask(s, c, bytes))
+	if (!ask(s, c, bytes, (struct rt_slice){ 0 }))
 		return false;
 	c->phase = CONN_WORD;
 	c->is_for_word = true;
@@ -31,14 +33,16 @@ enum served word_serve(struct srv *s, struct srv_conn *c, const struct wire_requ
 	struct rt_reader *body)
 {
 	struct wire_word_request request;
+	struct wire_word_subject subject = { 0 };
 	if (c->awaits_word)
 		return WAIT_ANSWER;
-	if (wire_word_request_decode(body, &request) != 0) {
+	if (wire_word_request_decode(body, &request) != 0 ||
+		(rt_left(body) > 0 && wire_word_subject_decode(body, &subject) != 0)) {
 		request_note_undecodable(s, c, h->op);
 		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
 		return SERVED;
 	}
-	if (!ask(s, c, request.word)) {
+	if (!ask(s, c, request.word, subject.path)) {
 		reply_error(s, c, h->xid, h->op, ZK_BAD_ARGUMENTS);
 		return SERVED;
 	}

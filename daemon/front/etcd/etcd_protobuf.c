@@ -2,13 +2,11 @@
  * its input goes, and allocates tens of bytes for each field of two. The fuzzer compares the two. */
 #include "daemon/front/etcd/etcd_codec.h"
 
-#define ZLIB_CONST
-#include <zlib.h>
+#include "common/unpack/unpack.h"
 
 #define MALFORMED                                                                                  \
 	ETCD_STATUS(INTERNAL, "grpc: error unmarshalling request: it is not valid protobuf")
 #define VARINT_BYTES_MAX 10u
-#define GZIP_ONLY 16 /* added to zlib's window bits */
 
 static uint64_t get_varint(struct rt_reader *r)
 {
@@ -164,19 +162,7 @@ struct etcd_status etcd_protobuf_decode(struct arena *arena, const ProtobufCMess
 
 struct etcd_status etcd_gunzip(struct rt_slice compressed, struct rt_buf *out)
 {
-	z_stream z = { .next_in = compressed.p, .avail_in = compressed.len };
-	if (inflateInit2(&z, MAX_WBITS + GZIP_ONLY) != Z_OK)
-		rt_panic(__FILE__, __LINE__, "out of memory");
-	int rc = Z_OK;
-	while (rc == Z_OK && !out->overflow) {
-		uint8_t piece[16384];
-		z.next_out = piece;
-		z.avail_out = sizeof piece;
-		rc = inflate(&z, Z_NO_FLUSH);
-		rt_buf_put(out, piece, sizeof piece - z.avail_out);
-	}
-	bool complete = rc == Z_STREAM_END && z.avail_in == 0;
-	inflateEnd(&z);
+	bool complete = unpack(PACKING_GZIP, compressed, out);
 	if (out->overflow)
 		return ETCD_STATUS(RESOURCE_EXHAUSTED,
 			"grpc: received message after decompression larger than max");

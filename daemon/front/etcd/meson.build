@@ -14,7 +14,7 @@ if with_etcd
   # protoc-c's code casts the const from its empty string.
   etcd_messages_lib = static_library('pando_etcd_messages', etcd_gen, dependencies: protobuf_dep,
     c_args: '-Wno-cast-qual')
-  etcd_deps += [backup_dep, credentials_dep, secrets_dep, nghttp2_dep, dependency('zlib'),
+  etcd_deps += [backup_dep, credentials_dep, secrets_dep, nghttp2_dep, unpack_dep,
     declare_dependency(sources: [etcd_gen[0], etcd_gen[1], etcd_gen[2], etcd_gen[3]], link_with: etcd_messages_lib,
       dependencies: protobuf_dep)]
   etcd_lib = static_library('pando_etcd',

@@ -51,6 +51,15 @@ void api_put_guarded_delete(
 		API_PUT(out, remove_guard, verdict.zxid);
 }
 
+void call_explain_refusal(const struct call *call, const char *path, struct http_error *error)
+{
+	struct api_glance node = call->api->tree.glance(call->api->tree.arg, path);
+	if (node.undeletable == NULL && node.unsettable == NULL)
+		return;
+	error->message = node.undeletable ?: node.unsettable;
+	error->remedy = "choose another node";
+}
+
 struct http_error api_container_error(const struct call *call)
 {
 	struct http_error error = call_error_of(call, ZK_NO_AUTH);
@@ -108,8 +117,19 @@ bool call_guard_set(struct call *call, struct api_set *set)
 	return false;
 }
 
-struct http_error api_exposure_error(const char *property, const char *option, struct rt_buf *text)
+struct http_error api_exposure_error(
+	const struct set_verdict *verdict, const char *option, struct rt_buf *text)
 {
+	const char *property = verdict->property;
+	if (verdict->moves_secret) {
+		rt_buf_fmt(text,
+			"the secret of the property %s would not decrypt under another name",
+			property);
+		return (struct http_error){ .status = 409,
+			.code = "secret_moved",
+			.message = rt_buf_text(text),
+			.remedy = "encrypt it for that name with `pando config set --encrypt`" };
+	}
 	rt_buf_fmt(text, "%s%s is encrypted, and the new value is not%c",
 		*property != '\0' ? "the property " : "the stored value", property, '\0');
 	size_t remedy = text->len;

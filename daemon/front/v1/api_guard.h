@@ -22,6 +22,8 @@ void api_put_guarded_set(struct rt_buf *out, struct rt_slice path, struct rt_sli
 	const struct set_verdict *verdict);
 void api_put_guarded_delete(
 	struct rt_buf *out, struct rt_slice path, unsigned limit, struct delete_verdict verdict);
+/* Gives the error for BAD_ARGUMENTS the reason, if that lies in what the node is. */
+void call_explain_refusal(const struct call *call, const char *path, struct http_error *error);
 /* The error for a container that the caller may not make persistent. */
 struct http_error api_container_error(const struct call *call);
 
@@ -29,6 +31,7 @@ struct http_error api_container_error(const struct call *call);
  * until when *set and what it points to must last. */
 bool call_guard_set(struct call *call, struct api_set *set);
 /* The error for a verdict that objects. `option` is what allows the write. Its message is written to *text. */
-struct http_error api_exposure_error(const char *property, const char *option, struct rt_buf *text);
+struct http_error api_exposure_error(
+	const struct set_verdict *verdict, const char *option, struct rt_buf *text);
 
 #endif

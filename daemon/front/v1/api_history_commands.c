@@ -1,5 +1,6 @@
 /* GET /v1/history/commands: the recent commands and other changesets in a subtree, with the ids that an undo takes. */
 #include "common/history/past_listing.h"
+#include "common/policy/policy.h"
 #include "daemon/front/v1/api_history_extent.h"
 #include "schema/runtime/rt_auto.h"
 
@@ -10,6 +11,7 @@ struct commands_call {
 	struct past_listing listing;
 	bool is_complete; /* all changes have been read */
 	size_t unchecked; /* lines whose ids may stand for more than they say */
+	size_t explained; /* lines, for their changes of roles */
 };
 
 static struct commands_call *commands_of(struct call *call) { return (struct commands_call *)call; }
@@ -46,13 +48,45 @@ static void answer(struct call *call)
 	call_list_answer(call, rest);
 }
 
+static call_reply_fn on_roles;
+
+static void explain_next_line(struct call *call)
+{
+	struct commands_call *s = commands_of(call);
+	while (s->explained < s->listing.count &&
+		!(s->listing.lines[s->explained].system & PAST_ROLES))
+		s->explained++;
+	if (s->explained == s->listing.count) {
+		answer(call);
+		return;
+	}
+	const struct past_changeset *line = &s->listing.lines[s->explained];
+	API_PUT(call_body(call), history_changes_request, .scope = WIRE_HISTORY_SCOPE_NODE,
+		.flags = WIRE_HISTORY_FLAG_DATA | HISTORY_PLAN_FLAGS,
+		.path = rt_slice_str(POLICY_PATH), .from = { line->first_zxid, 0 },
+		.to = { line->last_zxid + 1, 0 });
+	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_roles);
+}
+
+/* The line is true without its explanation, so an error only leaves that out. */
+static void on_roles(struct call *call, struct reply *reply)
+{
+	struct commands_call *s = commands_of(call);
+	struct pando_history *page = reply->err == ZK_OK ? history_decode(reply) : NULL;
+	for (size_t i = 0; page != NULL && i < page->change_count; i++)
+		past_changeset_explain_roles(&s->listing.lines[s->explained], page->changes[i]);
+	rt_free(page);
+	s->explained++;
+	explain_next_line(call);
+}
+
 static extent_found_fn on_extent;
 
 static void check_next_line(struct call *call)
 {
 	struct commands_call *s = commands_of(call);
 	if (s->unchecked == 0)
-		answer(call);
+		explain_next_line(call);
 	else
 		extent_find(call, s->listing.lines[--s->unchecked].who.id, on_extent);
 }

@@ -123,8 +123,7 @@ json_t *line_contender_json(
 	struct rt_slice path, enum rc_mark mark, const struct wire_get_data_response *node)
 {
 	json_t *object = json_object();
-	os_json_set(
-		object, "id", os_json_text(node->data.p != NULL ? node->data : rt_slice_str("")));
+	os_json_set(object, "id", os_json_text(lock_contender_name(path, node->data)));
 	os_json_set(object, "fence", json_integer(node->stat.czxid));
 	os_json_set(object, "shared", json_boolean(mark != RC_EXCLUSIVE));
 	os_json_set(object, "session", api_json_session(node->stat.ephemeral_owner));

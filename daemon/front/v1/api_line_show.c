@@ -155,6 +155,9 @@ static json_t *contender_json(struct call *call, size_t index)
 		os_json_set(object, "irrevocable", json_string(obstacle));
 	if (api_owner_of(&node.stat) == 0)
 		os_json_set(object, "unowned", json_string(LOCK_UNOWNED_TEXT));
+	else if (!is_key &&
+		 call->api->tree.is_ending(call->api->tree.arg, node.stat.ephemeral_owner))
+		os_json_set(object, "ending", json_true());
 	if (is_key && !is_lock)
 		os_json_set(object, "lease", os_json_text(lease_id_of(place->name)));
 	return object;

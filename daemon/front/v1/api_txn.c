@@ -90,6 +90,8 @@ static struct http_error operation_error(struct call *call, int32_t err, size_t 
 		error.remedy =
 			"delete them in earlier operations; \"recursive\" takes up to 10,000";
 	error.path = path_at(txn_of(call), at);
+	if (err == ZK_BAD_ARGUMENTS)
+		call_explain_refusal(call, error.path, &error);
 	return error;
 }
 
@@ -103,7 +105,7 @@ static void fail_at(
 	if (v->refusal == BREAKS_LOCK) {
 		error = api_lock_error(v->culprit);
 	} else if (v->refusal == EXPOSES_SECRET || err == ZK_IS_SECRET) {
-		error = api_exposure_error(v->culprit ?: "", "\"plaintext\": true", &text);
+		error = api_exposure_error(&v->set, "\"plaintext\": true", &text);
 		error.path = path_at(txn_of(call), at);
 	}
 	error.extra = json_object();
@@ -336,7 +338,7 @@ static void take_set_verdict(struct txn_call *t)
 	struct verdict *v = &t->verdicts[t->checked];
 	const struct set_verdict *set = &t->set.verdict;
 	if (set->exposes_secret)
-		*v = (struct verdict){ EXPOSES_SECRET, .culprit = rt_strdup(set->property) };
+		*v = (struct verdict){ EXPOSES_SECRET, .set = *set };
 	else
 		*v = (struct verdict){ .set = *set };
 }

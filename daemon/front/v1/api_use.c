@@ -343,6 +343,11 @@ void call_answer_use(struct call *call)
 		os_json_append(roots, os_json_text(call->keyspaces->all[i].root.path));
 	os_json_set(tail, "keyspaces", roots);
 	os_json_set(tail, "keyspacesHidden", json_boolean(call->keyspaces->is_hidden));
+	struct api_glance node = call->api->tree.glance(call->api->tree.arg, call->path);
+	if (node.undeletable != NULL)
+		os_json_set(tail, "undeletable", json_string(node.undeletable));
+	if (node.unsettable != NULL)
+		os_json_set(tail, "unsettable", json_string(node.unsettable));
 	os_json_set(tail, "more", json_boolean(use->is_cut));
 	os_json_set(tail, "hidden", json_boolean(use->has_hidden));
 	if (!use->is_cut && !use->skips_durable)

@@ -3,6 +3,7 @@
 #include "daemon/core/state/view.h"
 #include "daemon/front/v1/api_guard.h"
 #include "daemon/front/v1/api_use.h"
+#include "schema/keys_gen.h"
 #include "schema/runtime/rt_auto.h"
 
 struct write_call {
@@ -71,6 +72,8 @@ static void fail_write(struct write_call *write, int32_t err)
 		error.remedy = "create it first, or add ?parents";
 	} else if (write->by_header && (err == ZK_NO_NODE || err == ZK_NODE_EXISTS)) {
 		error.status = 412;
+	} else if (err == ZK_BAD_ARGUMENTS) {
+		call_explain_refusal(&write->call, write->call.path, &error);
 	}
 	call_fail(&write->call, error);
 }
@@ -306,8 +309,7 @@ static call_step_fn write_acl;
 static void refuse_exposure(struct call *call)
 {
 	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
-	call_fail(call,
-		api_exposure_error(write_of(call)->set.verdict.property, "?plaintext", &text));
+	call_fail(call, api_exposure_error(&write_of(call)->set.verdict, "?plaintext", &text));
 }
 
 static void on_set(struct call *call, struct reply *reply)
@@ -347,6 +349,13 @@ static void send_set(struct call *call)
 				body, rt_slice_str(call->path), set->request.data, &set->verdict);
 		else
 			put_persisting_set(call, set->request.data, set->verdict.version);
+		/* A key may be larger than jute.maxbuffer, if its attributes follow. */
+		if (!call_body_fits(call) && glance(call).is_key) {
+			api_put_multi_op(body, WIRE_OP_PANDO_KEYS_ATTRIBUTES);
+			RT_PUT(body, keys_attributes_request, rt_slice_str(call->path),
+				(int64_t)WIRE_OWNER_KEPT, 0);
+			call->value_bytes = set->request.data.len;
+		}
 		api_put_multi_end(body);
 		call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_set);
 	} else {

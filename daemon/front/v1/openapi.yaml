@@ -1185,6 +1185,8 @@ components:
               guess: {type: string, description: "Why that is only a guess, if it is."}
         keyspaces: {type: array, items: {type: string}, description: The roots of all keyspaces.}
         keyspacesHidden: {type: boolean, description: "The caller may not read their list, so it is empty."}
+        undeletable: {type: string, description: "Why nobody may delete this node, if that is so."}
+        unsettable: {type: string, description: Likewise for setting its data.}
         more:
           type: boolean
           description: >
@@ -1320,6 +1322,7 @@ components:
         node: {type: string, description: Its node. A transaction that checks it is fenced.}
         lease: {type: string, description: The etcd lease or Consul session after which its key is named.}
         unowned: {$ref: "#/components/schemas/Unowned"}
+        ending: {type: boolean, description: "Somebody has ended its session, which now waits for its timeout."}
         irrevocable:
           enum: [keyspace, recipe, latch]
           description: |
@@ -1609,6 +1612,7 @@ components:
             ephemeral_parent: [409]
             contended: [409]
             in_use: [409]
+            secret_moved: [409]
             encrypted: [409]
             busy: [409]
             superseded: [409]

@@ -1,11 +1,15 @@
-"""pando edit, find, du and help."""
+"""pando edit, find, du and help, get --decode and ls --sort."""
 
+import gzip
 import json
 import os
 import pathlib
 import re
 import shlex
 import subprocess
+import time
+import zlib
+from compression import zstd
 
 import pytest
 
@@ -190,3 +194,39 @@ def test_du_holds_few_listings(t, directories):
                                                    env=environment(server)))
         t.eq((found["nodes"], found["bytes"]), (len(paths), len("".join(paths))), "each node counts once")
         t.eq(pandotest.metric(server, "zk_pando_child_index_bytes") > 0, directories == 1, "pages are a last resort")
+
+
+def test_packed_values(t, tool, client):
+    text = b'{"host":"db7","big":12345678901234567890,"none":[]}'
+    packed = {"gzip": gzip.compress(text[:9]) + gzip.compress(text[9:]), "zlib": zlib.compress(text),
+              "zstd": zstd.compress(text)}
+    client.must("create", "/packed")
+    for name, data in packed.items():
+        broken = {"cut": data[:-1], "longer": data + b"more"}
+        for suffix, value in {"": data, **broken}.items():
+            client.must("create", f"/packed/{name}{suffix}", value)
+        t.eq(tool.must("get", "--decode", "/packed/" + name),
+             '{\n  "host": "db7",\n  "big": 12345678901234567890,\n  "none": []\n}\n', name)
+        shown = tool.json("get", "--decode", "/packed/" + name)
+        t.eq((shown["data"].encode(), shown["packing"]), (text, name), "as JSON")
+        for suffix, value in broken.items():
+            t.eq(tool.run("get", "--decode", f"/packed/{name}{suffix}")[:2], (0, value), name + suffix)
+    t.eq(tool.must("find", "/packed", "--value", "^..host.*567890.*}$").split(),
+         ["/packed/" + name for name in packed], "find")
+    client.must("create", "/packed/text", b"x^ only looks like zlib")
+    t.eq(tool.must("get", "--decode", "/packed/text"), "x^ only looks like zlib", "plain text")
+    client.must("create", "/packed/bomb", zstd.compress(bytes(65 << 20)))
+    t.eq(tool.fails(10, "more than 64 MiB", "get", "--decode", "/packed/bomb"), b"", "too large")
+    tool.fails(10, "/packed/bomb", "find", "/packed", "--value", "host")
+
+
+def test_sorted_listings(t, tool, client):
+    client.must("create", "/sorted")
+    for name, size in ("b", 1), ("c", 30), ("a", 2), ("c/d", 9):
+        stat = client.must("create2", "/sorted/" + name, bytes(size))[1]
+        t.eventually(lambda: time.time() * 1000 > stat.mtime + 1, "the clock to move on")
+    for options, names in (("--sort size", "c a b"), ("--sort time", "a c b"), ("--sort size --limit 1", "c"),
+                           ("--sort time --reverse --limit 2", "b c"), ("--sort size --at now", "c a b"),
+                           ("--sort size -R --limit 2", "/sorted/c /sorted/c/d")):
+        t.eq(tool.must("ls", *options.split(), "/sorted").split(), names.split(), options)
+    tool.fails(2, "expected size or time", "ls", "--sort", "age", "/sorted")

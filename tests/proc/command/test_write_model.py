@@ -94,6 +94,10 @@ def creates_and_deletes(rng):
         yield Write(f"delete -r {path}", [path], {path: None}, not any(within(one, [path]) for one in CONTENDERS),
                     op={"op": "delete", "path": path, "recursive": True},
                     http=("DELETE", f"/nodes{path}?recursive", None))
+    for test in "--empty", "--name plain", "--idle 1ms":
+        yield Write(f"find /shop/dir {test} --delete -y", ["/shop/dir"], {"/shop/dir": ""})
+    yield Write("find /shop --name plain --delete -y", ["/shop/plain"], {"/shop/plain": None})
+    yield Write("find /shop/dir --delete", [], ordinary=False)
     yield Write("delete -rf /billing", ["/billing"], {"/billing": None}, allows=("unlocked",),
                 op={"op": "delete", "path": "/billing", "recursive": True},
                 http=("DELETE", "/nodes/billing?recursive&protect=false", None))

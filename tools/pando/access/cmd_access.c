@@ -1,42 +1,12 @@
 /* access: roles with rights on path prefixes, and the identities that they are bound to. */
 #include <string.h>
 
-#include "common/policy/policy_warn.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
-#include "tools/pando/cli/lines.h"
 #include "tools/pando/lib/access/cross_check.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/tree.h"
-
-/* ---- warnings ---- */
-
-struct warning_sink {
-	struct app *app;
-	const char *file;               /* that the policy was read from, or NULL */
-	const struct policy_rule *only; /* the rule that was just added, or NULL for all */
-};
-
-static void warn_of_line(void *arg, const struct policy_warning *w)
-{
-	const struct warning_sink *to = arg;
-	const struct policy_rule *rule = w->rule;
-	struct rt_slice scheme, id;
-	AUTO(rt_buf_done) struct rt_buf shown = { .max = SIZE_MAX };
-	if (to->only != NULL && (w->unfinished || !rt_slice_eq(rule->role, to->only->role) ||
-					!rt_slice_eq(rule->target, to->only->target)))
-		return;
-	if (to->file != NULL) {
-		rt_buf_fmt(&shown, "%s, line %u", to->file, w->line);
-	} else if (rule->rights == 0 && policy_split_identity(rule->target, &scheme, &id)) {
-		rt_buf_put(&shown, rule->line.p, rule->line.len - rule->target.len);
-		policy_show_identity(&shown, scheme, id);
-	} else {
-		rt_buf_slice(&shown, rule->line);
-	}
-	app_warn(to->app, "%.*s: %s", (int)shown.len, (const char *)shown.p, w->what);
-}
 
 /* roles_change, and then the warnings about the result; with `only`, just those about that rule. */
 static int change_and_warn(
@@ -45,7 +15,7 @@ static int change_and_warn(
 	struct policy *written = NULL;
 	int r = roles_change(a, edit, arg, &written);
 	if (r == OK)
-		policy_each_warning(written, warn_of_line, &(struct warning_sink){ a, NULL, only });
+		roles_warn(a, written, NULL, only);
 	policy_free(written);
 	return r;
 }
@@ -167,7 +137,7 @@ static int access_list(struct app *a, const struct call *c)
 	if (r == OK)
 		list_roles(&a->out, &roles, only);
 	if (r == OK && only == NULL)
-		policy_each_warning(roles.policy, warn_of_line, &(struct warning_sink){ .app = a });
+		roles_warn(a, roles.policy, NULL, NULL);
 	if (r == OK)
 		cross_check_roles(a, only, NULL);
 	policy_draft_done(&roles);
@@ -403,86 +373,6 @@ static int access_mode(struct app *a, const struct call *c)
 	return r;
 }
 
-/* ---- load ---- */
-
-#define BLANKS " \t"
-
-/* Servers take single spaces between fields, and none around a line. People indent and align. */
-static int put_line(struct app *a, const struct lines *from, char *line, struct rt_buf *text)
-{
-	for (size_t len = strlen(line); len > 0 && strchr(BLANKS, line[len - 1]) != NULL; len--)
-		line[len - 1] = '\0';
-	line += strspn(line, BLANKS);
-	if (*line == '#')
-		*line = '\0';
-	if (strstr(line, " #") != NULL)
-		return app_fail(a, USAGE, "%s, line %llu: a comment needs a line of its own",
-			from->name, (unsigned long long)from->number);
-	bool four = strncmp(line, "grant", 5) == 0 || strncmp(line, "limit", 5) == 0;
-	int fields = strncmp(line, "range", 5) == 0  ? 5
-		     : four                          ? 3
-		     : strncmp(line, "bind", 4) == 0 ? 2
-						     : 1;
-	for (size_t n; fields > 0 && line[n = strcspn(line, BLANKS)] != '\0'; fields--) {
-		rt_buf_fmt(text, "%.*s ", (int)n, line);
-		line += n + strspn(line + n, BLANKS);
-	}
-	rt_buf_fmt(text, "%s\n", line);
-	return OK;
-}
-
-/* A line that was pasted from a web page looks right, so the parser's complaint would not help. */
-static bool has_no_break_space(struct rt_slice text, unsigned line_number)
-{
-	const uint8_t *space = text.len > 0 ? memmem(text.p, text.len, "\xc2\xa0", 2) : NULL;
-	unsigned number = 1;
-	for (const uint8_t *at = text.p; space != NULL && at < space; at++)
-		number += *at == '\n';
-	return space != NULL && number == line_number;
-}
-
-/* *ret is NULL, after a message, unless this returns OK. */
-static int read_policy(struct app *a, const char *name, struct policy **ret)
-{
-	struct lines lines;
-	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
-	struct policy_error error;
-	char *line;
-	size_t len;
-	int r = lines_open(a, &lines, name);
-	while (r == OK && text.len <= POLICY_BYTES_MAX &&
-		(r = lines_next(a, &lines, &line, &len)) == OK && line != NULL)
-		r = put_line(a, &lines, line, &text);
-	*ret = r == OK ? policy_parse(rt_slice_of(text.p, text.len), &error) : NULL;
-	if (r == OK && *ret == NULL && has_no_break_space(rt_buf_view(&text), error.line))
-		error.what = "the line has a no-break space; retype it";
-	if (r == OK && *ret == NULL)
-		r = error.line > 0 ? app_fail(a, USAGE, "%s, line %u: %s", lines.name, error.line,
-					     error.what)
-				   : app_fail(a, USAGE, "%s: %s", lines.name, error.what);
-	if (r == OK)
-		policy_each_warning(
-			*ret, warn_of_line, &(struct warning_sink){ a, lines.name, NULL });
-	lines_close(&lines);
-	return r;
-}
-
-static int replace_all(struct app *a, struct policy_draft *roles, const void *arg)
-{
-	policy_draft_replace(roles, arg);
-	return OK;
-}
-
-static int access_load(struct app *a, const struct call *c)
-{
-	struct policy *policy;
-	int r = read_policy(a, c->args[0], &policy);
-	if (r == OK)
-		r = roles_change(a, replace_all, policy, NULL);
-	policy_free(policy);
-	return r;
-}
-
 static const struct opt test_opts[] = {
 	{ 'f', "from", "ADDRESS", "the client's address, for roles and ACLs that name one" },
 	{ 'r', "rights", "RIGHTS", "test only these, and exit with 7 unless all are allowed" },
@@ -492,6 +382,12 @@ static const struct opt test_opts[] = {
 static const struct opt close_opts[] = {
 	{ 'f', "force", NULL, "go on although clients would be shut out" },
 	{ 'n', "dry-run", NULL, "only list those clients" },
+	{ 0 },
+};
+
+static const struct opt load_opts[] = {
+	{ 'a', "administrators", NULL, "also change who is an administrator or may take backups" },
+	{ 'n', "dry-run", NULL, "only print what would change" },
 	{ 0 },
 };
 
@@ -523,7 +419,7 @@ static const struct cmd cmds[] = {
 		access_mode, CMD_WRITES, .example = "pando access mode dry-run" },
 	{ "access close", "", "require accounts and enforce the roles, on all ports", close_opts,
 		access_close, CMD_WRITES | CMD_VARIES, .example = "pando access close --force" },
-	{ "access load", "FILE", "replace the mode and all roles with those of a file", NULL,
+	{ "access load", "FILE", "replace the mode and all roles with those of a file", load_opts,
 		access_load, CMD_WRITES,
 		.example = "pando access grant loaded r /demo; pando get /zookeeper/access >roles; "
 			   "pando access load roles" },

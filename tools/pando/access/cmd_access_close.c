@@ -23,7 +23,10 @@ static void show_client(struct out *o, const char *client, const char *server)
 		js_end(o);
 	} else {
 		out_name(o, client);
-		out_fmt(o, " at %s would be shut out\n", server);
+		out_fmt(o, " at %s would be shut out%s\n", server,
+			strcmp(strrchr(client, ':') ?: "", ":0") == 0
+				? ": it has made an HTTP call without a role in the last minute"
+				: "");
 	}
 }
 

@@ -112,16 +112,25 @@ int admin_list(struct app *a, const struct call *c)
 {
 	struct policy_draft roles;
 	int r = roles_read(a, &roles);
-	AUTO(path_list_done) struct path_list all = administrators_of(&roles);
-	for (size_t i = 0; i < all.count; i++) {
+	AUTO(path_list_done)
+	struct path_list all = administrators_with(&roles, POLICY_ADMINISTRATOR);
+	AUTO(accounts_draft_done) struct accounts_draft users = { 0 };
+	if (all.count > 0)
+		r = users_read(a, &users);
+	for (size_t i = 0; r == OK && i < all.count; i++) {
 		const struct policy_rule binding = { .target = rt_slice_str(all.paths[i]) };
 		if (a->out.json) {
 			js_open(&a->out, '{');
 			js_key(&a->out, "identity");
 		}
 		roles_show_identity(&a->out, &binding);
-		if (a->out.json)
+		bool is_gone = cross_lacks_account(users.accounts, binding.target);
+		if (a->out.json) {
+			js_put_bool(&a->out, "accountMissing", is_gone);
 			js_close(&a->out, '}');
+		} else if (is_gone) {
+			out_str(&a->out, " (no such account)");
+		}
 		js_end(&a->out);
 	}
 	policy_draft_done(&roles);

@@ -10,6 +10,7 @@
 #include "tools/pando/admin/mismatch.h"
 #include "tools/pando/admin/top.h"
 #include "tools/pando/admin/voters.h"
+#include "tools/pando/admin/watchers.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/cli/layout.h"
@@ -535,8 +536,10 @@ static const struct cmd cmds[] = {
 		CMD_OFFLINE | CMD_VARIES,
 		.example = "pando top -n 1 -d 100ms" },
 	{ "sessions", "", "list sessions, or end one", sessions_opts, sessions,
-		CMD_OFFLINE | CMD_READS | CMD_VARIES,
-		.example = "pando sessions" },
+		CMD_OFFLINE | CMD_READS | CMD_VARIES, .example = "pando sessions" },
+	{ "watchers", "[PATH]", "list who watches a node or a subtree, on all members", NULL,
+		watchers_run, CMD_HERE | CMD_SUBTREE | CMD_READS | CMD_VARIES,
+		.example = "pando watchers /demo" },
 	{ "members", "", "show or change the ensemble's membership", members_opts, members,
 		CMD_READS,
 		.example = "pando members" },

@@ -363,7 +363,9 @@ int top(struct app *a, const struct call *c)
 	if (times != NULL && !text_number(times, 1, INT64_MAX, &count))
 		return app_fail(a, USAGE, "-n %s: expected a number of refreshes", times);
 	struct termios old, raw;
-	bool live = a->out.terminal && !a->out.json && tcgetattr(STDIN_FILENO, &old) == 0;
+	/* A single frame would vanish with the alternate screen. */
+	bool live = count > 1 && a->out.terminal && !a->out.json &&
+		    tcgetattr(STDIN_FILENO, &old) == 0;
 	if (live) {
 		raw = old;
 		raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO);

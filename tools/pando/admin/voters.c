@@ -74,8 +74,6 @@ void voters_correct_roles(struct app *a, struct rt_slice members, struct rt_buf 
 
 /* ---- Examining all of them ---- */
 
-enum { SERVER_IDS = 256 };
-
 static bool is_seen(const struct health *h, long id)
 {
 	for (int i = 0; i < h->n; i++)
@@ -123,8 +121,15 @@ static void put_client_address(const struct four *conf, long id, struct rt_buf *
 	}
 }
 
-/* Where the whitelist lacks conf, a session can read the same lines. */
-static int read_members(struct app *a, struct rt_buf *ret)
+void voters_put_address(struct app *a, const struct rt_buf *members, long id, struct rt_buf *out)
+{
+	struct four conf = { .answer = *members };
+	pando_server(a->main.client, conf.server, sizeof conf.server);
+	conf.server[strcspn(conf.server, " ")] = 0;
+	put_client_address(&conf, id, out);
+}
+
+int voters_read_members(struct app *a, struct rt_buf *ret)
 {
 	int r = app_open(a, &a->main, a->servers);
 	if (r != OK)
@@ -132,7 +137,7 @@ static int read_members(struct app *a, struct rt_buf *ret)
 	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	r = ask_wait(a, k, pando_config_async(a->main.client, NULL, 0, ask_done, k), NULL);
 	if (r == OK) {
-		rt_buf_fmt(ret, "\n%s", (const char *)k->reply->data);
+		rt_buf_fmt(ret, "\n%s", (const char *)k->reply->data ?: "");
 		rt_buf_text(ret);
 	}
 	return r;
@@ -143,16 +148,18 @@ int voters_ask_all(struct app *a, struct health *ret)
 {
 	int count = 0, r = links_ask_settled(a, ret);
 	bool has_unseen = false;
-	for (long id = 0; r == OK && health_status(ret) == OK && id < SERVER_IDS; id++)
+	for (long id = 0; r == OK && health_status(ret) == OK && id < VOTERS_IDS; id++)
 		has_unseen |= is_unseen(ret, id);
 	if (!has_unseen)
 		return r;
 	struct four *conf = NULL;
 	AUTO(rt_buf_done) struct rt_buf all = { .max = SIZE_MAX };
 	r = four_ask(a, "conf", ret->srvr, &conf, &count);
-	if (r == OK && four_not_listed(conf) && read_members(a, &conf->answer) == INTERRUPTED)
+	/* Where the whitelist lacks conf, a session can read the same lines. */
+	if (r == OK && four_not_listed(conf) &&
+		voters_read_members(a, &conf->answer) == INTERRUPTED)
 		r = INTERRUPTED;
-	for (long id = 0; r == OK && id < SERVER_IDS; id++)
+	for (long id = 0; r == OK && id < VOTERS_IDS; id++)
 		if (is_seen(ret, id) || is_unseen(ret, id))
 			put_client_address(conf, id, &all);
 	four_done(conf, count);
@@ -175,7 +182,7 @@ bool voters_warn_of_unseen(struct app *a, const struct health *h)
 		has_follower |= strcmp(mode, "follower") == 0 || strcmp(mode, "observer") == 0;
 	}
 	bool has_unseen = has_follower && !has_leader;
-	for (long id = 0; id < SERVER_IDS; id++)
+	for (long id = 0; id < VOTERS_IDS; id++)
 		has_unseen |= is_unseen(h, id);
 	if (has_unseen)
 		app_warn(a, "not every voter was examined; name them all with -s");

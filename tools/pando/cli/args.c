@@ -384,7 +384,9 @@ int call_parse(struct call *ret, char *const *words, int n)
 			}
 			while (s.at < s.n)
 				ret->args[ret->n++] = s.words[s.at++];
-		} else if (!is_option(word)) {
+		} else if (!is_option(word) &&
+			   (strcmp(word, "-0") != 0 ||
+				   find_opt(ret->cmd->opts, NULL, 0, '0') == NULL)) {
 			ret->args[ret->n++] = word;
 		} else if (ret->cmd->flags & CMD_ZKCLI && zkcli_option(ret, &s, word)) {
 			continue;

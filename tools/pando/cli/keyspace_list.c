@@ -108,13 +108,9 @@ bool keyspace_refusal(const struct link *l, const char *path, char *ret, size_t 
 	const struct keyspace *ks = keyspace_of(l, path);
 	if (ks == NULL)
 		return false;
-	const char *fault = fault_of_name(ks, path);
-	if (keyspace_reserves(l, path))
-		fault = "only the server writes a keyspace's leases and lock delays; "
-			"end a lease with `etcdctl lease revoke`, or by destroying Consul's session";
-	else if (strcmp(path, ks->root) == 0)
-		fault = "the root of a keyspace has no data and cannot be deleted; name what is below it";
-	else if (fault == NULL && names_a_key(path))
+	const char *fault = key_spelling_refusal(keyspace_key_root(ks), path, false)
+				    ?: fault_of_name(ks, path);
+	if (fault == NULL && names_a_key(path))
 		fault = "a key is not ephemeral, sequential, a container or a TTL node; "
 			"give it a lease through the keyspace's own API";
 	if (fault != NULL)

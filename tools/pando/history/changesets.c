@@ -366,6 +366,25 @@ int changesets_complete(struct app *a, struct changeset_search *s)
 
 /* ---- Showing them ---- */
 
+int changesets_explain(struct app *a, struct past_listing *listing)
+{
+	int r = OK;
+	for (size_t i = 0; r == OK && i < listing->count && i < listing->wanted; i++) {
+		struct past_changeset *line = &listing->lines[i];
+		struct history_scan scan = { .query = { .path = POLICY_PATH,
+						     .flags = PANDO_WITH_DATA,
+						     .from = position_after(line->first_zxid - 1),
+						     .to = position_after(line->last_zxid) },
+			.optional = true };
+		const struct pando_change *change;
+		while (line->system & PAST_ROLES && (r = history_next(a, &scan, &change)) == OK &&
+			change != NULL)
+			past_changeset_explain_roles(line, change);
+		history_scan_done(&scan);
+	}
+	return r;
+}
+
 static void put_description(struct out *o, const struct past_changeset *changeset,
 	void (*put)(struct out *o, const char *text, size_t len))
 {

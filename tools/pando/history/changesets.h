@@ -38,6 +38,8 @@ struct changeset_search {
 [[nodiscard]] int changesets_find(struct app *a, struct changeset_search *search);
 /* Makes each line of the result say all that its id stands for, also outside the area. */
 [[nodiscard]] int changesets_complete(struct app *a, struct changeset_search *search);
+/* Makes the wanted lines that have changed the roles say how. */
+[[nodiscard]] int changesets_explain(struct app *a, struct past_listing *listing);
 
 /* What an id stands for, wherever the caller may look; with an area, only its changes there are selected, and a gap
  * outside it is no error. past_extent_done either way. */

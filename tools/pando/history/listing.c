@@ -59,6 +59,7 @@ int changesets_list(struct app *a, const struct call *c)
 	if (r == OK)
 		r = c->n > 0 ? area_add(a, &area, c->args, 1) : area_add_all(a, &area);
 	r = r ?: changesets_find(a, &search) ?: changesets_complete(a, &search);
+	r = r ?: changesets_explain(a, &search.listing);
 	if (r == OK)
 		show(a, c, &search);
 	past_listing_done(&search.listing);

@@ -289,6 +289,8 @@ static void end_session(struct four *f)
 	} else if (s->stage < WORD_CLOSING) {
 		fail(f, f->silent ? "no response to the login"
 				  : "it closed the connection during the login; see its log");
+	} else if (s->text.len == 0 && f->path != NULL) {
+		fail(f, "its release does not have this command; upgrade it");
 	} else if (s->text.len == 0 && f->code == WORD_CODE_NO_LOGIN) {
 		fail(f, "the server lists its clients only after a login; use --auth-file or --cert");
 	} else if (s->text.len == 0) {
@@ -324,10 +326,12 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 		if ((r = app_turn(a, -1, -1)) != OK)
 			return r == INTERRUPTED ? r : app_stop_error(a, r);
 	for (struct four *f = fs; f < fs + n; f++) {
-		if (!f->wants_login || (!has_login && f->code != WORD_CODE_NO_LOGIN))
+		if (!f->wants_login ||
+			(!has_login && f->code != WORD_CODE_NO_LOGIN && f->path == NULL))
 			continue;
 		f->session = rt_alloc(sizeof *f->session);
 		word_session_init(f->session, &credentials, f->to.host, word);
+		f->session->path = f->path;
 		begin(f);
 	}
 	converse(a, fs, n, tls, word);
@@ -409,6 +413,22 @@ int four_repeat_with_login(struct app *a, const char *word, struct four *servers
 		again[i].answer = first;
 	}
 	four_done(again, n);
+	return app_interrupted() ? app_stop_error(a, INTERRUPTED) : r;
+}
+
+int four_ask_about(
+	struct app *a, const char *word, const char *path, struct four **ret_servers, int *ret_n)
+{
+	struct tls_config *tls = NULL;
+	int r = four_find(a, ret_servers, ret_n) ?: tls_options_load(a, &tls);
+	for (struct four *f = *ret_servers; f < *ret_servers + *ret_n; f++) {
+		rt_buf_done(&f->answer);
+		rt_buf_init(&f->answer, ANSWER_MAX);
+		f->wants_login = true;
+		f->path = path;
+		*f->trouble = 0;
+	}
+	r = r ?: ask_with_login(a, *ret_servers, *ret_n, tls, word);
 	return app_interrupted() ? app_stop_error(a, INTERRUPTED) : r;
 }
 

@@ -15,8 +15,9 @@ struct four {
 	bool silent;      /* it was waited for in vain */
 	enum word_code code; /* of the answer, also if that was a refusal */
 	bool has_expired_certificate; /* one of the two sides */
-	bool wants_login; /* it is to be asked again with one */
-	bool takes_own;   /* the caller's own sessions will do for an answer */
+	bool wants_login;             /* it is to be asked again with one */
+	bool takes_own;               /* the caller's own sessions will do for an answer */
+	const char *path;             /* that the word is about, or NULL */
 	struct word_session *session; /* while it is asked again with a login, or NULL */
 	int64_t session_id;           /* of that; 0: none */
 	int fd;
@@ -43,7 +44,11 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
  * own sessions, which its code then says. */
 int four_ask_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n);
 /* The same for hses. Any answer that is not empty has those of the whole ensemble. */
-int four_ask_http_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n);
+int four_ask_http_sessions(
+	struct app *a, const struct four *before, struct four **ret_servers, int *ret_n);
+/* Like four_ask, for a word about a path. That always takes a session, with the login if there is one. */
+int four_ask_about(
+	struct app *a, const char *word, const char *path, struct four **ret_servers, int *ret_n);
 /* The addresses that four_ask would ask, for four_done. It asks only if they are of both families. */
 int four_find(struct app *a, struct four **ret_servers, int *ret_n);
 /* Like four_ask, for srvr or mntr. A server that replies only that it is not serving is then asked diag,

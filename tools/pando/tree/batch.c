@@ -112,7 +112,7 @@ static int add_set(struct attempt *t, struct step *step)
 	t->targets[at] = NULL;
 	r = r ?: check_lock(t, step, WRITE_SET, &unused);
 	if (r == OK && step->refusal == NULL && verdict.exposes_secret) {
-		step->refusal = exposure_text(step->path, verdict.property);
+		step->refusal = set_objection_text(step->path, &verdict);
 		step->refusal_status = FAILED;
 	}
 	if (r != OK || step->refusal != NULL)

@@ -20,6 +20,7 @@
 #include "tools/pando/lib/tree/watching.h"
 #include "tools/pando/lib/tree/write_rules.h"
 #include "tools/pando/tree/copy.h"
+#include "tools/pando/tree/decode.h"
 #include "tools/pando/tree/du.h"
 #include "tools/pando/tree/edit.h"
 #include "tools/pando/tree/find.h"
@@ -102,6 +103,8 @@ static int tree(struct app *a, const struct call *c)
 
 /* ---- get, stat, count, check, sync ---- */
 
+enum { OPT_DECODE = OPT_OWN };
+
 static void show_stat(struct app *a, const char *path, const struct pando_stat *stat)
 {
 	stat_show(&a->out, stat);
@@ -141,10 +144,20 @@ static int get_with(struct app *a, const struct call *c, const struct keyring *r
 		node.data = clear.p;
 		node.data_len = clear.len;
 	}
+	AUTO(decoded_done) struct decoded decoded = { 0 };
+	if (r == OK && call_has(c, OPT_DECODE) && node.data != NULL) {
+		r = decoded_set(a, &decoded, path, rt_slice_of(node.data, node.data_len));
+		if (!o->json)
+			decoded_indent(&decoded);
+		node.data = decoded.data.p;
+		node.data_len = decoded.data.len;
+	}
 	if (r == OK && o->json) {
 		js_open(o, '{');
 		js_put_str(o, "path", path);
 		js_data(o, "data", reply->data, reply->data_len);
+		if (call_has(c, OPT_DECODE))
+			js_put_str(o, "packing", packing_name(decoded.packing));
 		js_key(o, "stat");
 		stat_json(o, reply->stat);
 		js_close(o, '}');
@@ -663,6 +676,7 @@ static const struct opt tree_opts[] = {
 };
 static const struct opt get_opts[] = {
 	VIEW_AT_OPTION,
+	{ OPT_DECODE, "decode", NULL, "unpack gzip, zlib and zstd, and indent JSON" },
 	{ OPT_DECRYPT, "decrypt", NULL, "decrypt it with the key ring" },
 	{ 's', "stat", NULL, "also print the Stat" },
 	{ 'w', "watch", NULL, "wait for the next change" },
@@ -715,7 +729,7 @@ static const struct cmd cmds[] = {
 		CMD_HERE | CMD_SUBTREE | CMD_READS,
 		.example = "pando tree -v /demo" },
 	{ "find", "[PATH]", "search a subtree by name, value, age, size or owner", find_opts,
-		find_run, CMD_HERE | CMD_SUBTREE | CMD_READS,
+		find_run, CMD_HERE | CMD_SUBTREE | CMD_READS | CMD_WRITES,
 		.example = "pando find /demo --name db" },
 	{ "get", "PATH", "print a node's data", get_opts, get, CMD_KEY | CMD_READS,
 		.example = "pando get /demo/db" },

@@ -111,7 +111,7 @@ static int save(
 	const struct guarded_set set = { path, text, old->version, call_has(c, OPT_PLAINTEXT) };
 	const struct set_verdict verdict = set_verdict_on(a, &set, node);
 	if (verdict.exposes_secret)
-		return exposure_fail(a, path, verdict.property);
+		return set_objection_fail(a, path, &verdict);
 	struct pando_multi *m = pando_multi_new(a->main.client);
 	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = require_mzxid(a, m, path, old->mzxid);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/history/past.h"
+#include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/ask_auto.h"
@@ -14,7 +15,15 @@
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/watching.h"
 
-enum { OPT_DATA = OPT_OWN, OPT_LIMIT, OPT_AFTER, OPT_PREFIX, OPT_BY_SEQUENCE, OPT_REVERSE };
+enum {
+	OPT_DATA = OPT_OWN,
+	OPT_LIMIT,
+	OPT_AFTER,
+	OPT_PREFIX,
+	OPT_BY_SEQUENCE,
+	OPT_REVERSE,
+	OPT_SORT
+};
 enum { READS_IN_FLIGHT = 256 }; /* to a server whose pages have only names */
 
 const struct opt ls_opts[] = {
@@ -27,9 +36,17 @@ const struct opt ls_opts[] = {
 	{ OPT_AFTER, "after", "NAME", "begin after this name" },
 	{ OPT_PREFIX, "prefix", "TEXT", "list only names that begin with TEXT" },
 	{ OPT_BY_SEQUENCE, "by-sequence", NULL, "sort by sequence number instead of by name" },
-	{ OPT_REVERSE, "reverse", NULL, "sort in descending order" },
+	{ OPT_REVERSE, "reverse", NULL, "reverse the order" },
+	{ OPT_SORT, "sort", "size|time", "put the largest, or the last written, first" },
 	VIEW_AT_OPTION,
 	{ 0 },
+};
+
+/* A node that waits for --sort. Its path and data follow it. */
+struct row {
+	int64_t key;
+	struct walk_node node;
+	struct pando_stat stat;
 };
 
 struct listing {
@@ -42,6 +59,10 @@ struct listing {
 	int64_t left;           /* of --limit */
 	struct ask *current;    /* the page that was read last */
 	bool done;
+
+	enum { SORT_NONE, SORT_SIZE, SORT_TIME } sort;
+	struct row **kept;
+	size_t kept_count;
 };
 
 /* ---- One line for each node ---- */
@@ -109,6 +130,25 @@ static void show_node(const struct listing *l, const struct walk_node *n)
 	out_char(o, '\n');
 }
 
+static void take_node(struct listing *l, const struct walk_node *n)
+{
+	if (l->sort == SORT_NONE) {
+		show_node(l, n);
+		return;
+	}
+	struct row *row = rt_alloc(sizeof *row + n->path_len + 1 + n->data_len);
+	char *path = memcpy(row + 1, n->path, n->path_len + 1);
+	*row = (struct row){ l->sort == SORT_SIZE ? n->stat->data_length : n->stat->mtime, *n,
+		*n->stat };
+	row->node.stat = &row->stat;
+	row->node.path = path;
+	row->node.name = strrchr(path, '/') + 1;
+	if (n->data != NULL)
+		row->node.data = memcpy(path + n->path_len + 1, n->data, n->data_len);
+	l->kept = rt_array_grow(l->kept, l->kept_count, sizeof(struct row *));
+	l->kept[l->kept_count++] = row;
+}
+
 static void show_heading(const struct listing *l)
 {
 	struct out *o = &l->app->out;
@@ -136,7 +176,7 @@ static int list_descendants(struct listing *l, const struct call *c)
 	while ((r = view_next(v, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
 		if (!l->recursive && n->depth == 0)
 			continue;
-		show_node(l, n);
+		take_node(l, n);
 		report_hidden(l, n);
 	}
 	view_free(v);
@@ -314,7 +354,7 @@ static int show_child(
 		.data = child->data,
 		.data_len = child->data_len,
 		.result = child->result };
-	show_node(l, &n);
+	take_node(l, &n);
 	report_hidden(l, &n);
 	return OK;
 }
@@ -390,6 +430,44 @@ static int list_children(struct listing *l)
 
 /* ---- The command ---- */
 
+static int by_key(const void *a, const void *b)
+{
+	const struct row *x = *(struct row *const *)a, *y = *(struct row *const *)b;
+	return x->key != y->key ? (x->key < y->key) - (x->key > y->key)
+				: path_order(x->node.path, y->node.path);
+}
+
+/* The servers sort only by name, so this reads all nodes before --limit and --reverse apply. */
+static int list_sorted(struct listing *l, const struct call *c)
+{
+	const char *by = call_value(c, OPT_SORT);
+	l->sort = strcmp(by, "size") == 0   ? SORT_SIZE
+		  : strcmp(by, "time") == 0 ? SORT_TIME
+					    : SORT_NONE;
+	bool walks = l->recursive || call_has(c, OPT_AT);
+	if (l->sort == SORT_NONE)
+		return app_fail(l->app, USAGE, "--sort %s: expected size or time", by);
+	if (call_has(c, OPT_AFTER) || call_has(c, OPT_BY_SEQUENCE) || call_has(c, 's') ||
+		call_has(c, 'w') || (walks && call_has(c, OPT_PREFIX)))
+		return app_fail(l->app, USAGE,
+			"--sort does not go with --after, --by-sequence, -s or -w, nor with --prefix "
+			"beside -R or --at");
+	size_t most = (size_t)l->left;
+	l->left = INT64_MAX;
+	int r = walks ? list_descendants(l, c) : list_children(l);
+	if (l->kept_count > 0)
+		qsort(l->kept, l->kept_count, sizeof(struct row *), by_key);
+	bool shows = r == l->hidden, is_reversed = call_has(c, OPT_REVERSE);
+	for (size_t i = 0; i < l->kept_count; i++) {
+		struct row *row = l->kept[is_reversed ? l->kept_count - 1 - i : i];
+		if (shows && i < most && out_pace(&l->app->out) == 0)
+			show_node(l, &row->node);
+		rt_free(row);
+	}
+	rt_free(l->kept);
+	return r;
+}
+
 static int list_path(struct app *a, const struct call *c)
 {
 	struct listing l = { .app = a,
@@ -405,6 +483,8 @@ static int list_path(struct app *a, const struct call *c)
 	const char *limit = call_value(c, OPT_LIMIT);
 	if (limit != NULL && !text_number(limit, 1, INT32_MAX, &l.left))
 		return app_fail(a, USAGE, "--limit %s: expected a number from 1", limit);
+	if (call_has(c, OPT_SORT))
+		return list_sorted(&l, c);
 	bool old = call_has(c, OPT_AT);
 	if ((l.recursive || old) && page_option(c) != NULL)
 		return app_fail(a, USAGE, "--%s applies to the %s", page_option(c)->name,

@@ -9,7 +9,7 @@
 bool administrators_may_include(struct rt_slice identity);
 /* Whether the role has the right s. */
 bool administrators_have_role(const struct policy_draft *roles, struct rt_slice role);
-/* The identities that have that right, in order and each once, for path_list_done. */
-struct path_list administrators_of(const struct policy_draft *roles);
+/* The identities that have the right s or b, whichever is given, in order and each once; for path_list_done. */
+struct path_list administrators_with(const struct policy_draft *roles, uint32_t right);
 
 #endif

@@ -21,10 +21,16 @@ static bool is_of_account(struct rt_slice identity, struct rt_slice *ret_id)
 	       rt_slice_is(scheme, ACCOUNT_SCHEME);
 }
 
+bool cross_lacks_account(const struct accounts *all, struct rt_slice identity)
+{
+	struct rt_slice id;
+	return all != NULL && is_of_account(identity, &id) && accounts_find_id(all, id) == NULL;
+}
+
 bool cross_check_identity(struct app *a, const struct accounts *all, struct rt_slice identity)
 {
 	struct rt_slice id, name;
-	if (all == NULL || !is_of_account(identity, &id) || accounts_find_id(all, id) != NULL)
+	if (!cross_lacks_account(all, identity) || !is_of_account(identity, &id))
 		return true;
 	(void)account_id_parse(id, &name);
 	const struct account_entry *account = accounts_find(all, ACCOUNT_USER, name);

@@ -8,7 +8,9 @@
 
 /* users_read without a message. ret->accounts is NULL if they cannot be read. */
 void cross_read_accounts(struct app *a, struct accounts_draft *ret);
-/* False, after a warning, if SCHEME:ID is that of an account which does not exist. `all` may be NULL. */
+/* Whether SCHEME:ID is that of an account which does not exist. False if `all` is NULL. */
+bool cross_lacks_account(const struct accounts *all, struct rt_slice identity);
+/* The opposite, with a warning. */
 bool cross_check_identity(struct app *a, const struct accounts *all, struct rt_slice identity);
 /* Appends SCHEME:ID as a connection has it, and the digest identities of its account, if it has one. */
 void cross_put_identities(const struct accounts *all, struct rt_slice identity, struct rt_buf *out);

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "common/policy/policy_warn.h"
 #include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/access/shut_out.h"
 
@@ -68,6 +69,38 @@ int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct pol
 			return r;
 	}
 	return app_fail(a, BAD_VERSION, "others keep changing the roles; try again");
+}
+
+struct warning_sink {
+	struct app *app;
+	const char *file;
+	const struct policy_rule *only;
+};
+
+static void warn_of_line(void *arg, const struct policy_warning *w)
+{
+	const struct warning_sink *to = arg;
+	const struct policy_rule *rule = w->rule;
+	struct rt_slice scheme, id;
+	AUTO(rt_buf_done) struct rt_buf shown = { .max = SIZE_MAX };
+	if (to->only != NULL && (w->unfinished || !rt_slice_eq(rule->role, to->only->role) ||
+					!rt_slice_eq(rule->target, to->only->target)))
+		return;
+	if (to->file != NULL) {
+		rt_buf_fmt(&shown, "%s, line %u", to->file, w->line);
+	} else if (rule->rights == 0 && policy_split_identity(rule->target, &scheme, &id)) {
+		rt_buf_put(&shown, rule->line.p, rule->line.len - rule->target.len);
+		policy_show_identity(&shown, scheme, id);
+	} else {
+		rt_buf_slice(&shown, rule->line);
+	}
+	app_warn(to->app, "%.*s: %s", (int)shown.len, (const char *)shown.p, w->what);
+}
+
+void roles_warn(struct app *a, const struct policy *policy, const char *file,
+	const struct policy_rule *only)
+{
+	policy_each_warning(policy, warn_of_line, &(struct warning_sink){ a, file, only });
 }
 
 /* The length of digest:USER, if the pattern stands for any hash; otherwise 0. */

@@ -15,6 +15,11 @@ typedef int roles_edit_fn(struct app *a, struct policy_draft *r, const void *arg
 [[nodiscard]] int roles_change(
 	struct app *a, roles_edit_fn *edit, const void *arg, struct policy **ret);
 
+/* Warns of the lines that are probably mistakes, or with `only` of those about that rule. `file`, from which the policy
+ * was read, may be NULL. */
+void roles_warn(struct app *a, const struct policy *policy, const char *file,
+	const struct policy_rule *only);
+
 /* Checks an identity that is looked for among the bindings, where digest:USER and digest:USER:x stand for that user
  * with any hash. OK, or USAGE after a message, which never repeats the argument: it may be a password. */
 [[nodiscard]] int roles_check_pattern(struct app *a, const char *pattern);
@@ -28,6 +33,8 @@ void roles_show_target(struct out *o, const struct policy_rule *grant);
 
 /* access test; see cmd_access_test.c. */
 [[nodiscard]] int access_test(struct app *a, const struct call *c);
+/* access load; see cmd_access_load.c. */
+[[nodiscard]] int access_load(struct app *a, const struct call *c);
 /* access close; see cmd_access_close.c. */
 [[nodiscard]] int access_close(struct app *a, const struct call *c);
 

@@ -3,6 +3,7 @@
 #include "common/text/key_spelling.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/lib/tree/container.h"
@@ -114,6 +115,22 @@ char *exposure_text(const char *place, const char *property)
 	return (char *)text.p;
 }
 
+char *set_objection_text(const char *path, const struct set_verdict *verdict)
+{
+	if (!verdict->moves_secret)
+		return exposure_text(path, verdict->property);
+	return rt_format(
+		"%s: the secret of %s would not decrypt under another name; use `config set "
+		"--encrypt`, or add --plaintext to write it anyway",
+		path, verdict->property);
+}
+
+int set_objection_fail(struct app *a, const char *path, const struct set_verdict *verdict)
+{
+	AUTO(rt_freep) char *text = set_objection_text(path, verdict);
+	return app_fail(a, FAILED, "%s", text);
+}
+
 int exposure_fail(struct app *a, const char *place, const char *property)
 {
 	AUTO(rt_freep) char *text = exposure_text(place, property);
@@ -178,7 +195,7 @@ int set_guarded(struct app *a, const struct guarded_set *set, bool *ret_is_missi
 			a, reads ? set_read_target(a, set->path) : NULL, &guard, set, &verdict);
 		guard_done(&guard);
 		if (r == OK && verdict.exposes_secret)
-			r = exposure_fail(a, set->path, verdict.property);
+			r = set_objection_fail(a, set->path, &verdict);
 		r = r ?: write_once(a, set, &verdict, &result, ret_stat);
 		has_lost = r == OK && result == PANDO_BAD_VERSION && verdict.is_retried;
 	} while (has_lost && guard_may_retry(a, &deadline_ms));

@@ -40,6 +40,10 @@ bool set_is_refused_container(int result, const struct set_verdict *verdict);
 char *exposure_text(const char *place, const char *property);
 /* Reports that. */
 [[nodiscard]] int exposure_fail(struct app *a, const char *place, const char *property);
+/* The same two for a verdict with exposes_secret. */
+char *set_objection_text(const char *path, const struct set_verdict *verdict);
+[[nodiscard]] int set_objection_fail(
+	struct app *a, const char *path, const struct set_verdict *verdict);
 
 /* Sets one node. Says nothing if it is missing, but sets *ret_is_missing. Sets *ret_stat otherwise. */
 [[nodiscard]] int set_guarded(struct app *a, const struct guarded_set *set, bool *ret_is_missing,

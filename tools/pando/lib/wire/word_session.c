@@ -38,9 +38,13 @@ static void log_in(struct word_session *s, struct rt_slice reply)
 		close_session(s);
 	} else if (s->out.len == before) {
 		struct wire_word_request request = { rt_slice_str(s->word) };
-		frame_begin(
-			&s->out, WORD_XID, WIRE_OP_PANDO_WORD, wire_word_request_size(&request));
+		struct wire_word_subject subject = { rt_slice_str(s->path ?: "") };
+		frame_begin(&s->out, WORD_XID, WIRE_OP_PANDO_WORD,
+			wire_word_request_size(&request) +
+				(s->path != NULL ? wire_word_subject_size(&subject) : 0));
 		RT_APPEND(&s->out, wire_word_request, &request);
+		if (s->path != NULL)
+			RT_APPEND(&s->out, wire_word_subject, &subject);
 		s->stage = WORD_ASKED;
 	}
 }

@@ -8,6 +8,7 @@
 struct word_session {
 	const struct raw_credentials *credentials;
 	const char *host, *word;
+	const char *path; /* that the command is about; NULL after word_session_init */
 	enum { WORD_HANDSHAKE, WORD_LOGIN, WORD_ASKED, WORD_CLOSING, WORD_OVER } stage;
 	struct raw_login login;
 	int64_t id;
