@@ -4,6 +4,8 @@ import { encodePath, fitsUrl, isWithin, namesOf } from './paths.js';
 
 const TIMEOUT_MS = 40000; // the server gives up after 30 s
 const PARALLEL = 3;
+// As ZooKeeper does, a member that does not serve answers its commands with the status 200.
+const COMMAND_ERRORS = { 200: 'unavailable', 403: 'not_monitor' };
 
 /** The string, number and other tokens of valid JSON. */
 export const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[-+.\w]+|\S/g;
@@ -74,7 +76,7 @@ export async function request(url, { signal, timeoutMs = TIMEOUT_MS, tolerate, .
   }
   const { status } = response;
   if (typeof body.error === 'string') {
-    throw new Failure({ status, code: status === 403 ? 'not_monitor' : 'command_failed', message: body.error });
+    throw new Failure({ status, code: COMMAND_ERRORS[status] ?? 'command_failed', message: body.error });
   }
   if (!response.ok && status !== tolerate) throw body.error ? new Failure({ status, ...body.error }) : unreachable();
   return { body, etag: response.headers.get('ETag'), zxid: response.headers.get('Pando-Index') };

@@ -25,11 +25,14 @@ export function childrenTable(path, signal) {
   const refresh = repeat(signal, PERIOD_MS, async () => {
     if (total === 0) return patch(element);
     const after = starts.at(-1) ?? path;
-    const query = { tree: true, depth: 1, after, limit: PAGE_ROWS, truncate: VALUE_BYTES };
+    const query = { tree: true, depth: 1, after, limit: PAGE_ROWS + 1, truncate: VALUE_BYTES };
     const { value: page, failure } = await attempt(getNode(path, query, signal));
     if (failure?.isOutage || after !== (starts.at(-1) ?? path)) return;
-    patch(element, card([h('h2.grow', plural(total, 'child', 'children')), pager(starts, page?.next, refresh)],
-      failure ? problem(failure) : table(['Name', 'Value', 'Size>', 'Children>', 'Age>'], page.nodes.map(row))));
+    if (page?.nodes.length === 0 && starts.pop()) return refresh();
+    // The extra node shows that another page would not be empty.
+    const nodes = page?.nodes.slice(0, PAGE_ROWS), next = page?.nodes.length > PAGE_ROWS ? nodes.at(-1).path : page?.next;
+    patch(element, card([h('h2.grow', plural(total, 'child', 'children')), pager(starts, next, refresh)],
+      failure ? problem(failure) : table(['Name', 'Value', 'Size>', 'Children>', 'Age>'], nodes.map(row))));
   });
   const update = children => {
     total = children;

@@ -10,31 +10,36 @@ const NEWEST = { order: 'newest', data: false, limit: 10 };
 export class Clients {
   #signal;
   #recorded = new Map(); // by session id
-  #refused = new Set(); // the server logs and counts every refusal, so those routes are not asked again
+  #refused = new Set(); // the server logs and counts every refusal, so what it refused is not asked again
 
   constructor(signal) {
     this.#signal = signal;
   }
 
   async #get(route, rest, query) {
-    if (this.#refused.has(route)) return undefined;
+    if (this.#refused.has(route) || this.#refused.has(route + rest)) return undefined;
     const { value, failure } = await attempt(get(route + rest, query, this.#signal));
-    if ([401, 403, 501].includes(failure?.status)) this.#refused.add(route);
+    if ([401, 403, 501].includes(failure?.status)) this.#refused.add(failure.status === 403 ? route + rest : route);
     return value;
   }
 
-  /** A page of a session's changes, newest first; undefined if they are not available. */
-  historyOf(id, query) {
-    return this.#get('v1/history/sessions/', id, { ...NEWEST, ...query });
+  /**
+   * A session's latest changes, newest first, as one page; undefined if they are not available. It does not look beyond
+   * a gap, in which the client may have moved.
+   */
+  async historyOf(id, { limit, isEnough = changes => changes.length >= limit, ...query }) {
+    let all;
+    do {
+      const rest = { ...NEWEST, ...query, limit: limit - (all?.changes.length ?? 0), after: all?.next };
+      const page = await this.#get('v1/history/sessions/', id, rest);
+      if (!page) break;
+      all = { ...page, changes: [...all?.changes ?? [], ...page.changes], hidden: (all?.hidden ?? 0) + page.hidden };
+    } while (all.next && !isEnough(all.changes));
+    return all;
   }
 
-  // The session's own latest changes. It does not look beyond a gap, in which the client may have moved.
   async #changesOf(id, scope) {
-    let page;
-    do {
-      page = await this.historyOf(id, { scope, after: page?.next });
-    } while (page?.next && page.changes.length === 0);
-    return page?.changes;
+    return (await this.historyOf(id, { scope, limit: NEWEST.limit, isEnough: changes => changes.length > 0 }))?.changes;
   }
 
   // A team may not see a session's events, but it sees who wrote the nodes in its own subtrees.
@@ -43,7 +48,7 @@ export class Clients {
     const changes = events ? await this.#changesOf(id, 'all')
       : node && (await attempt(get(urlOf('history/changes', node), NEWEST, this.#signal))).value?.changes;
     const own = [...events ?? [], ...changes ?? []]
-      .filter(change => change.session === id && change.event !== 'session-terminated');
+      .filter(change => change.session === id && ![change.event, change.cause].includes('session-terminated'));
     return {
       address: own.find(change => change.address)?.address, member: own[0]?.member,
       logins: own.flatMap(identitiesOf), dueAt: Math.max(performance.now() + FRESH_MS, freshUntil(began)),

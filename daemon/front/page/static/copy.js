@@ -6,6 +6,7 @@ import {
 import { hasSecret } from './data.js';
 import { deleted, dialog, field, h, leftToCommand, note, patch, problem, refusal } from './dom.js';
 import { invalidDump, parseDump } from './dump.js';
+import { unsavedPaths } from './editor.js';
 import { OPEN_ACL, aclsOf } from './export.js';
 import { commandLine, plural, unmasked } from './format.js';
 import { childOf, fitsUrl, isWithin, nameOf, parentOf, treeHref } from './paths.js';
@@ -39,6 +40,8 @@ async function checkPlaces(tops, nodes) {
 
 /** As pando mv, which needs --force to leave something broken behind. */
 async function checkMove(nodes, to) {
+  const unsaved = unsavedPaths().find(path => isWithin(path, nodes[0].path));
+  if (unsaved) throw refusal(`${unmasked(unsaved)} has unsaved changes`, 'save or discard them first');
   const from = nodes[0].path, quota = await attempt(getNode(`/zookeeper/quota${from}`, { stat: true }));
   const harm = nodes.some(hasSecret) ? 'secrets do not decrypt at another path until pando key rebind has run'
     : quota.value && `quotas would stay at ${unmasked(from)}`;
@@ -97,6 +100,10 @@ async function commit(verb, sources, copies, signal) {
   if (signal.aborted) throw refusal('it was cancelled');
   const { value, failure } = await attempt(transact(txn, { verb }));
   if (failure?.code === 'no_node') throw refusal(`${unmasked(parentOf(to))} does not exist`, 'create it first');
+  if (failure?.code === 'not_empty') {
+    throw refusal(`${unmasked(failure.path)} has just got a new child`, 'press Move again to take that along');
+  }
+  if (failure?.path && failure.status !== 413) failure.refusedBy = failure.path;
   if (failure) throw lineRefusal(failure, copies.flatMap(node => opsOf(node).map(() => node.line))) ?? failure;
   return value.zxid;
 }

@@ -1,13 +1,24 @@
 // Creating a node, below the parent that the user has seen and no other.
 import { aclTable, readAcl } from './acl.js';
 import { attempt, checkPath, getNode, getNodes, transact } from './api.js';
+import { hasSecret, pastedSecret } from './data.js';
 import { deleted, dialog, field, h, note, patch, refusal } from './dom.js';
 import { unmasked } from './format.js';
+import { randomId } from './login.js';
 import { childOf, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
 
-export function askToCreate(parent) {
-  const name = h('input.mono', { name: 'name', required: true, autocomplete: 'off', spellcheck: 'false' });
+/** A key has no children, so the keys "below" it belong to the directory of its name. */
+async function directoryOf(path) {
+  if (!path.endsWith('=')) return path;
+  const { value } = await attempt(getNodes([childOf(path.slice(0, -1), randomId())], undefined, { short: true }));
+  return value?.[0].path.endsWith('=') ? path.slice(0, -1) : path;
+}
+
+export async function askToCreate(selected) {
+  const parent = await directoryOf(selected), result = h('p.note.result');
+  const name = h('input.mono', { name: 'name', required: true, autocomplete: 'off', spellcheck: 'false',
+    oninput: () => showResult() });
   const data = h('textarea.data', { name: 'data', spellcheck: 'false' });
   const sequential = h('input', { type: 'checkbox', name: 'sequential' }), acl = h('div');
 
@@ -27,6 +38,13 @@ export function askToCreate(parent) {
     return name.value.endsWith('/') ? path : (await getNodes([path], undefined, { short: true }))[0].path;
   }
 
+  async function showResult() {
+    const typed = name.value, { value: path } = typed ? await attempt(meantPath()) : {};
+    if (typed !== name.value) return;
+    patch(result, path && [path.endsWith('=') && !typed.endsWith('=') ? 'The key ' : 'The node ',
+      h('span.name', unmasked(path))]);
+  }
+
   async function explainChange(before) {
     const { value, failure } = await (shown = showAcl());
     if (failure) return failure.code === 'no_node' ? deleted(parent) : failure;
@@ -36,6 +54,7 @@ export function askToCreate(parent) {
   }
 
   const submit = async () => {
+    if (hasSecret({ data: data.value })) throw pastedSecret();
     const { value: { stat } = {}, failure: unread } = await shown;
     if (unread && unread.code !== 'forbidden' && !await isMissing) throw await explainChange();
     // A parent that may not be read cannot be compared, although the admin permission shows its ACL.
@@ -51,7 +70,7 @@ export function askToCreate(parent) {
     offerUndo(`Created ${path}.`, path, value.zxid, { back: parent });
     location.hash = treeHref(path);
   };
-  dialog(`New node under ${unmasked(parent)}`, [field('Name', name), field('Data', data),
+  dialog(`New node under ${unmasked(parent)}`, [field('Name', name), result, field('Data', data),
     h('label', sequential, ' Append a sequence number'), note('It gets the ACL of its parent.'), acl],
-  { action: 'Create', submit });
+  { action: 'Create', submit, isDirty: () => data.value !== '' });
 }

@@ -1,6 +1,6 @@
 // A node's data: as JSON, YAML, properties, text or a hex dump, and as the text of an editor.
 import { Failure, JSON_TOKEN } from './api.js';
-import { badge, h, note } from './dom.js';
+import { badge, h, note, refusal } from './dom.js';
 import { size, unmasked } from './format.js';
 import { languageOf, tokensOf } from './highlight.js';
 
@@ -60,10 +60,12 @@ function indented(text) {
   return [out, plain];
 }
 
+const labelOf = (key, label) => `(secret ${label}, key ${key})`;
+
 function withLabels(text) {
   const parts = text.split(SECRET); // text, key, label, text and so on
   return parts.map((part, i) => i % 3 === 0 ? unmasked(part)
-    : i % 3 === 1 && badge(`(secret ${parts[i + 1]}, key ${part})`, 'info'));
+    : i % 3 === 1 && badge(labelOf(part, parts[i + 1]), 'info'));
 }
 
 function textView(text, format) {
@@ -80,6 +82,17 @@ export function altersSecret(text, edited) {
   return before.some(secret => SECRET.test(secret) && !after.includes(secret))
     && after.some(secret => !before.includes(secret));
 }
+
+const secretsOf = text => [...text.matchAll(new RegExp(SECRET, 'g'))].map(([whole]) => whole);
+
+/** Whether the first text has a secret that the second lacks. */
+export const hasOtherSecret = (text, other) => secretsOf(text).some(secret => !other.includes(secret));
+
+export const pastedSecret = () => refusal('a secret decrypts only at the place for which it was encrypted',
+  'encrypt the value for this one with pando set --encrypt, or in a layer with pando config set --encrypt');
+
+/** The text without the characters of its secrets, which mean nothing to a reader. */
+export const withoutSecrets = text => text.replace(new RegExp(SECRET, 'g'), (_, key, label) => labelOf(key, label));
 
 export const hasSecret = node => SECRET.test(node.data ?? '');
 

@@ -6,7 +6,7 @@ import { commandLine, plural, unmasked } from './format.js';
 import { isWithin, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
 
-/** {lock, warning, isClear, undoBytes}. It is clear if all nodes were checked, and none may be part of a lock. */
+/** It is clear if all nodes were checked, and none may be part of a lock. */
 async function useOf(path) {
   const use = await getNode(path, { use: true });
   const locks = [...use.owned, ...use.unowned].filter(each => each.lock), lock = locks.find(each => !each.guess);
@@ -15,7 +15,8 @@ async function useOf(path) {
   const warning = lock ? `${unmasked(lock.path)} is part of a lock in use. Deleting it can give the lock two holders.`
     : live ? `Live sessions own nodes here, such as ${unmasked(live.path)}. No undo takes back how they react.`
       : !isWhole && 'Not all nodes here were checked for locks and live sessions.';
-  return { lock, warning, isClear: isWhole && locks.length === 0, undoBytes: use.undoBytes ?? Infinity };
+  const { undoBytes = Infinity, undeletable } = use;
+  return { lock, warning, isClear: isWhole && locks.length === 0, undoBytes, undeletable };
 }
 
 /** The nodes of a subtree, parents first. Each takes a condition, and the top two, which limits their number. */
@@ -94,6 +95,7 @@ export async function askToDelete(node, change) {
   const { value: use, failure: unknown } = await attempt(useOf(path));
   if (unknown) return dialog(title, problem(unknown));
   const { lock, warning, isClear, undoBytes } = use;
+  if (use.undeletable) return dialog(title, problem(refusal(use.undeletable)));
   if (undoBytes > history?.maxUndoBytes) return dialog(title, problem(tooLarge(path)));
   const recursive = nodes.length > 1, reason = whyFinal(path, nodes, undoBytes, history);
   if (recursive && lock) return dialog(title, problem(inUse(lock)));

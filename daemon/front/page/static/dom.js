@@ -93,13 +93,20 @@ const EXPLANATIONS = {
 
 export const titleOf = failure => EXPLANATIONS[failure.code]?.[0] ?? failure.title ?? 'The request failed';
 
+const loginButton = () => button('Log in', () => document.dispatchEvent(new Event('login')));
+
+/** For the end of a note about what the caller may not see. */
+export const loginOffer = () => login.user === null && [' ', loginButton()];
+
 /** What went wrong, with a way to log in where that may help, and with `failure.command` as the way out. */
 export function problem(failure) {
   const text = EXPLANATIONS[failure.code]?.[1] ?? `${sentence(failure.message)} ${sentence(failure.remedy)}`;
-  const mayLogIn = failure.status === 401 || failure.code === 'forbidden';
+  const mayLogIn = failure.status === 401 || failure.code === 'forbidden'
+    || (failure.code === 'not_monitor' && login.user === null);
   return h('div.problem', { role: 'status', 'data-code': failure.code }, h('strong', titleOf(failure)), h('span', text),
+    failure.refusedBy && h('span', 'It was refused at ', h('span.name', unmasked(failure.refusedBy)), '.'),
     failure.command && h('code.name', unmasked(failure.command)),
-    mayLogIn && button('Log in', () => document.dispatchEvent(new Event('login'))));
+    mayLogIn && loginButton());
 }
 
 /** Buttons that turn pages. `starts` holds the cursor of each page after the first, up to the one that is shown. */
@@ -145,8 +152,11 @@ export const deleted = path => refusal(`${unmasked(path)} has been deleted`, 'it
 /** The Failure for what the page leaves to a command line. */
 export const leftToCommand = (message, command) => refusal(message, 'use this command instead', command);
 
-/** A modal form. It closes when submit(signal) succeeds, and shows the Failure otherwise. Closing it is the signal. */
-export function dialog(title, body, { action, kind = 'primary', submit } = {}) {
+/**
+ * A modal form. It closes when submit(signal) succeeds, and shows the Failure otherwise. Closing it is the signal.
+ * While isDirty(), Esc asks first.
+ */
+export function dialog(title, body, { action, kind = 'primary', submit, isDirty } = {}) {
   const message = h('div'), closed = new AbortController();
   const confirm = action && h(`button.${kind}`, action);
   const onsubmit = async event => {
@@ -162,8 +172,16 @@ export function dialog(title, body, { action, kind = 'primary', submit } = {}) {
     if (action) login.unconfirmed.clear(); // the same write from another form is meant as another
     element.remove();
   };
-  const element = h('dialog', { 'aria-label': title, onclose }, h('form', { onsubmit },
+  const onkeydown = event => {
+    if (event.key !== 'Escape' || !isDirty?.()) return;
+    event.preventDefault();
+    askToDiscard(() => element.close());
+  };
+  const element = h('dialog', { 'aria-label': title, onclose, onkeydown }, h('form', { onsubmit },
     h('h2', title), body, message, h('footer', button(action ? 'Cancel' : 'Close', () => element.close()), confirm)));
   document.body.append(element);
   element.showModal();
 }
+
+export const askToDiscard = discard => dialog('Discard your changes?', h('p', 'They have not been saved.'),
+  { action: 'Discard', kind: 'danger', submit: async () => discard() });

@@ -1,6 +1,6 @@
 // Reading a file in the form of `pando dump`. The server checks paths, ACLs and base64 when the nodes are created.
 import { Failure } from './api.js';
-import { unmasked } from './format.js';
+import { commandLine, unmasked } from './format.js';
 import { parentOf } from './paths.js';
 
 const isString = value => typeof value === 'string';
@@ -36,6 +36,11 @@ function flawOf(node, paths) {
 export const invalidDump = message =>
   new Failure({ title: 'Not a valid dump', message, remedy: 'correct the file, and choose it again' });
 
+const incompleteDump = (line, file) => new Failure({
+  title: 'Not a complete dump', message: `line ${line}: the dump stopped early here, so nodes are missing`,
+  remedy: 'dump again, or accept the part with this command', command: commandLine('load', '--partial', `./${file.name}`),
+});
+
 /**
  * The nodes of one subtree in a File, parents first, each with its `line`; at least one. Throws a Failure that names
  * the first bad line.
@@ -50,6 +55,7 @@ export async function parseDump(file) {
   for (const [i, line] of text.split(/\r\n?|\n/).entries()) {
     if (line.trim() === '') continue;
     const node = parsed(line), flaw = flawOf(node, nodes);
+    if (node?.incomplete !== undefined) throw incompleteDump(i + 1, file);
     if (flaw) fail(`line ${i + 1}: ${flaw}`);
     nodes.set(node.path, { ...node, line: i + 1 });
   }

@@ -1,7 +1,7 @@
 // Editing a node's data. A save never replaces a version that the user has not seen, and only the user ends a draft.
-import { attempt, urlOf, write, writeIfUnchanged } from './api.js';
-import { altersSecret, dataView, editable, isJson, sameBytes } from './data.js';
-import { badge, button, dialog, h, patch, problem, refusal } from './dom.js';
+import { Failure, attempt, isEphemeral, urlOf, write, writeIfUnchanged } from './api.js';
+import { altersSecret, dataView, editable, hasOtherSecret, isJson, pastedSecret, sameBytes } from './data.js';
+import { askToDiscard, badge, button, h, patch, problem, refusal } from './dom.js';
 import { unmasked } from './format.js';
 import { login } from './login.js';
 import { parentOf } from './paths.js';
@@ -25,6 +25,12 @@ const alteredSecret = () => refusal('an encrypted value cannot be edited as text
 const lostParent = path => Object.assign(refusal(`${unmasked(parentOf(path))} has been deleted too`,
   'undo that in the history, which brings its ACL back; your draft stays meanwhile'), { code: 'no_parent' });
 
+/** What a node that is created in place of this one does not have. */
+const lossesOf = ({ path, stat }) => [
+  (isEphemeral(stat) || stat.ttlMs || stat.container) && ` It ${stat.leased ? 'has no lease' : 'is persistent'}, `
+    + 'so unlike the old one it never expires.',
+  path.endsWith('=') && ' A key of Consul’s loses its flags.'];
+
 window.addEventListener('beforeunload', event => {
   if (unsavedPaths().length > 0) event.preventDefault();
 });
@@ -39,6 +45,7 @@ export class Editor {
   #path; #draft; #hooks; #failure; #saving = false;
   #current; // the node as last read; null if it is gone
   #failedOver; // the node that the failed save was to replace
+  #consent; // and what the user had agreed to for it
   #head = h('header');
   #messages = h('div');
   #conflict = h('div.conflict');
@@ -94,14 +101,16 @@ export class Editor {
   #cancel() {
     if (this.#saving) return;
     if (!isDirty(this.#draft)) return this.#close();
-    dialog('Discard your changes?', h('p', 'They have not been saved.'),
-      { action: 'Discard', kind: 'danger', submit: async () => this.#close() });
+    askToDiscard(() => this.#close());
   }
 
   // `over` is the node to replace; null creates it. `consent` has the parameters that override a refusal.
   async #write(over, consent) {
     const { base, form, text } = this.#draft, bytes = form.encode(text);
     if (altersSecret(form.text, text)) throw alteredSecret();
+    if (hasOtherSecret(text, form.text + (over?.content.text ?? ''))) throw pastedSecret();
+    // The server can only compare with a node that exists.
+    if (!over && !consent?.plaintext && hasOtherSecret(form.text, text)) throw new Failure({ code: 'encrypted' });
     const json = base.content.isNull && text === '';
     const options = { method: 'PUT', verb: 'set', body: json ? '{"data":null}' : bytes,
       query: { json, create: !over, ...consent } };
@@ -124,7 +133,7 @@ export class Editor {
     if (!failure) return this.#close(over === this.#draft.base ? null : over);
     const explained = this.#inConflict && ['changed', 'node_exists', 'no_node'].includes(failure.code);
     this.#failure = explained ? null : failure;
-    this.#failedOver = over;
+    [this.#failedOver, this.#consent] = [over, consent];
     this.#render();
   }
 
@@ -132,7 +141,8 @@ export class Editor {
     const theirs = this.#current, options = { kind: 'danger' };
     if (!theirs) {
       return h('div.warning',
-        h('span', 'The node was deleted while you were editing. A new one gets the ACL of its parent.'),
+        h('span', 'The node was deleted while you were editing. A new one gets the ACL of its parent.',
+          lossesOf(this.#draft.base)),
         button('Create it', () => this.#save(null), options));
     }
     const event = theirs.stat.czxid === this.#draft.base.stat.czxid
@@ -151,7 +161,8 @@ export class Editor {
         { kind: 'primary', title: 'Shortcut: Ctrl+Enter', disabled: this.#saving || this.#inConflict }));
     const [label, consent] = OVERRIDES[this.#failure?.code] ?? [];
     const override = label
-      && button(label, () => this.#save(this.#failedOver, consent), { kind: 'danger', disabled: this.#saving });
+      && h('p.override', button(label, () => this.#save(this.#failedOver, { ...this.#consent, ...consent }),
+        { kind: 'danger', disabled: this.#saving }));
     patch(this.#messages, this.#failure && problem(this.#failure), override, this.#current?.isOfLock
       && h('p.warning', 'This is part of a lock in use. Others may take your value for that of its holder.'));
     // The event of one's own write may arrive before its reply.

@@ -6,7 +6,7 @@ import { badge, button, card, field, h, note, patch, problem, sentence, sessionL
 import { dateTime, hex, plural, unmasked } from './format.js';
 import { freshUntil, repeat, sleep } from './live.js';
 import { NUMBERED, holdsBadge } from './locks.js';
-import { historyHref, isWithin, parentOf, treeHref } from './paths.js';
+import { childOf, historyHref, isWithin, parentOf, treeHref } from './paths.js';
 import { askToRestore, askToUndo } from './undo.js';
 
 const PERIOD_MS = 3000;
@@ -16,6 +16,7 @@ const COMMANDS_TIMEOUT_MS = 300000;
 const TENURE_CHANGES = 10000; // as many as `pando why` reads
 const DELETIONS_READ = 1000;
 const TENURES_SHOWN = 20;
+const KAZOO_LEASE = /\/[0-9a-f]{32}$/;
 const KINDS = { '': 'Any', created: 'Created', changed: 'Data changed', acl: 'ACL changed', deleted: 'Deleted' };
 
 const someOf = (items, noun) =>
@@ -30,7 +31,8 @@ function mayShowLock(lock, { path, before, after }) {
   const stats = [before?.stat, after?.stat].filter(Boolean);
   const isNumbered = NUMBERED.test(path) || /\/[0-9a-f]+=$/.test(path);
   if (path === lock) return !isNumbered && stats.some(stat => stat.leased);
-  return parentOf(path) === lock && isNumbered && stats.some(isEphemeral);
+  const isLease = parentOf(path) === childOf(lock, 'leases') || (parentOf(path) === lock && KAZOO_LEASE.test(path));
+  return ((parentOf(path) === lock && isNumbered) || isLease) && stats.some(isEphemeral);
 }
 
 const idOf = change => change.command?.id ?? hex(change.zxid);
@@ -164,11 +166,12 @@ export function historyView(root, signal) {
       refresh();
     };
     const searched = list.reached && `${plural(list.searched, 'change')} read, back to ${dateTime(list.reached)}`;
+    const hasRange = Boolean(filter.read().since || filter.read().until);
     const isComplete = !list.hasOlder && list.gaps.length + list.excluded.length === 0;
     return card([h('h2.grow', 'Changes'), h('span.dim', searched)],
       rows.length > 0 ? changesTable(rows.slice(0, rowCount), { actions, unfolded, toggle })
         : note(!isComplete ? 'None found in what was read.'
-          : list.searched > 0 ? 'None passes the filter.' : 'None recorded.'),
+          : list.searched > 0 ? 'None passes the filter.' : hasRange ? 'None in this period.' : 'None recorded.'),
       omissions(list), list.isFull && note('The list is full. Set To in order to see older changes.'),
       list.isSearching ? note('Searching older changes… ', button('Stop', () => { list.isSearching = false; }))
         : (list.hasOlder || rows.length > rowCount) && note(button('Show older', older)));
@@ -221,7 +224,13 @@ export function historyView(root, signal) {
   }
 
   // A team may not read what lies above its subtrees, so it is taken to one of them, and can switch to the others.
-  const reading = attempt(subtreesAt('/', signal));
+  const reading = (async () => {
+    for (; ; await sleep(PERIOD_MS)) {
+      const outcome = await attempt(subtreesAt('/', signal));
+      if (!outcome.failure?.isOutage || signal.aborted) return outcome;
+      patch(body, problem(outcome.failure));
+    }
+  })();
   return async shown => {
     [path, list] = [shown, undefined];
     patch(comparison);

@@ -1,6 +1,8 @@
 // Who holds each lock and who waits for it. The server says what is a lock.
 import { attempt, get, isEphemeral, urlOf } from './api.js';
-import { badge, button, card, h, note, patch, pathLink, problem, sentence, sessionLink, table } from './dom.js';
+import {
+  badge, button, card, h, loginOffer, note, patch, pathLink, problem, sentence, sessionLink, table,
+} from './dom.js';
 import { age, count, dateTime, plural, unmasked } from './format.js';
 import { RECORD_SUFFIX, jobsCard } from './jobs.js';
 import { repeat } from './live.js';
@@ -35,7 +37,8 @@ export const holdsBadge = guess => badge(guess ? 'may hold' : 'holds', 'good');
 
 /** The table for a result of readLine. A key that is locked does not say since when. */
 export function lineTable({ path, holders, waiters, numWaiters, guess }) {
-  const row = (contender, state) => [[state, contender.shared && badge('shared')],
+  const row = (contender, state) => [[state, contender.shared && badge('shared'),
+    contender.ending && badge('ending', 'warn')],
     h('a.name', { href: treeHref(contender.node) }, nameText(contender.id)),
     contender.leased ? h('span.mono', contender.lease) : contender.unowned ? 'none' : sessionLink(contender.session),
     contender.node !== path && h('span.mono', String(contender.fence)),
@@ -80,7 +83,7 @@ function locksList({ lines, jobs, total, partial, unfinished, hidden }) {
     [h('h2.grow', pathLink(path)), value && h('span.dim', `${count(value.numWaiters)} waiting`)],
     failure ? problem(failure) : lineTable(value));
   return [lines.map(lock), jobs,
-    hidden && note('You may not search all of this subtree.'),
+    hidden && note('You may not search all of this subtree.', loginOffer()),
     total === 0 && !hidden && note('No held lock found. Elections and semaphores appear here too.'),
     total > lines.length && note(`The first ${lines.length} of ${plural(total, 'lock')}. Filter to see the others.`),
     partial && note('Locks may be missing, since there is too much to search. ', NARROW),

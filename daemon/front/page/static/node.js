@@ -6,7 +6,9 @@ import { askToCopy, askToImport, askToMove } from './copy.js';
 import { askToCreate } from './create.js';
 import { contentOf, dataView } from './data.js';
 import { askToDelete } from './delete.js';
-import { badge, button, card, download, facts, h, patch, pathLink, problem, sessionLink, whileBusy } from './dom.js';
+import {
+  badge, button, card, dialog, download, facts, h, patch, pathLink, problem, refusal, sessionLink, whileBusy,
+} from './dom.js';
 import { Editor, beginDraft, hasDraft } from './editor.js';
 import { askToExport } from './export.js';
 import { count, dateTime, duration, hex, size, unmasked } from './format.js';
@@ -131,8 +133,13 @@ export class NodePane {
     this.#data.replaceChildren(this.#editor.element);
   }
 
-  #edit() {
-    beginDraft(this.#node);
+  // A directory of keys never has data, so only an empty node can be one.
+  async #edit() {
+    const node = this.#node, query = { use: true, depth: 0 };
+    const { value } = node.stat.dataLength === 0 ? await attempt(getNode(this.#path, query, this.#signal)) : {};
+    if (value?.unsettable) return dialog(`Edit ${unmasked(this.#path)}`, problem(refusal(value.unsettable)));
+    if (this.#editor || this.#signal.aborted) return;
+    beginDraft(node);
     this.#openEditor();
     this.#editor.focus();
     this.#render();
@@ -148,7 +155,7 @@ export class NodePane {
       h('span.actions',
         button('History', () => { location.hash = historyHref(this.#path); }, { key: 'y' }),
         button('Edit', () => this.#edit(), { key: 'e', disabled: disabled || Boolean(this.#editor) }),
-        button('New child', () => askToCreate(this.#path), { key: 'n', disabled: isLive }),
+        button('New child', whileBusy(() => askToCreate(this.#path)), { key: 'n', disabled: isLive }),
         button('Copy', () => askToCopy(this.#path), { key: 'c', disabled: isFixed }),
         button('Move', () => askToMove(this.#path), { key: 'm', disabled: isFixed }),
         button('Export', () => askToExport(this.#path), { key: 'x', disabled: disabled || isLive }),

@@ -1,11 +1,11 @@
 // Finding nodes by name or value. The server filters the names of a directory's children in one request, however many
 // they are. The rest takes a walk, which pauses after a while unless it is told to go on.
 import { attempt, getNode, subtreesAt } from './api.js';
-import { excerpt } from './data.js';
+import { excerpt, withoutSecrets } from './data.js';
 import { button, h, note, patch, problem } from './dom.js';
 import { count, plural, unmasked } from './format.js';
 import { sleep } from './live.js';
-import { childOf, nameOf, parentOf, treeHref } from './paths.js';
+import { childOf, isWithin, nameOf, parentOf, treeHref } from './paths.js';
 
 const TYPING_MS = 200;
 const MATCHES_MAX = 200;
@@ -14,7 +14,8 @@ const FIRST_STEPS = 4;
 
 function match(node, text) {
   const { path } = node, name = nameOf(path), at = name.indexOf(text);
-  const inValue = () => excerpt(node, Math.max(node.data?.indexOf(text) ?? 0, 0), text.length);
+  const inValue = () => node.data?.includes(text) ? excerpt(node, node.data.indexOf(text), text.length)
+    : node.stat && excerpt(node);
   return h('a.match.name', { href: treeHref(path) }, h('span.dim', unmasked(childOf(parentOf(path), ''))),
     at < 0 ? [unmasked(name), inValue()]
       : [unmasked(name.slice(0, at)), h('mark', unmasked(text)), unmasked(name.slice(at + text.length))]);
@@ -42,14 +43,28 @@ export async function search(element, scope, text, signal, widen) {
   }
 
   function add(nodes) {
-    for (const node of nodes) {
-      const isOwnName = node.path === scope && !node.data?.includes(text);
-      if (!isOwnName && found.size < MATCHES_MAX) found.set(node.path, match(node, text));
+    for (const stored of nodes) {
+      const node = stored.data ? { ...stored, data: withoutSecrets(stored.data) } : stored;
+      const isInValue = node.data?.includes(text), isInName = nameOf(node.path).includes(text);
+      const isOwnName = node.path === scope && !isInValue;
+      const isInSecret = !isInValue && !isInName && stored.data?.includes(text);
+      if (!isOwnName && !isInSecret && found.size < MATCHES_MAX) found.set(node.path, match(node, text));
     }
     render();
   }
 
+  // No name has a slash, so such a text may be a path, or a key as its client spells it.
+  async function lookUp() {
+    const { keyspaces = [] } = (await attempt(getNode(scope, { use: true, depth: 0 }, signal))).value ?? {};
+    for (const top of new Set([scope, ...keyspaces])) {
+      const query = { short: true, stat: true }, asked = childOf(top, text.replace(/^\/+|\/+$/g, ''));
+      const path = (await attempt(getNode(asked, query, signal))).value?.path;
+      if (path && isWithin(path, scope)) add([{ path }]);
+    }
+  }
+
   async function walk() {
+    if (!tops && text.includes('/')) await lookUp();
     tops ??= await subtreesAt(scope, signal);
     while (tops.length > 0 && steps < lastStep && found.size < MATCHES_MAX) {
       const [top] = tops, read = query => getNode(top, { contains: text, ...query }, signal);

@@ -3,10 +3,12 @@ import { attempt, get, write } from './api.js';
 import { changesTable, omissions } from './changes.js';
 import { Clients } from './clients.js';
 import {
-  badge, button, card, dialog, facts, h, note, pager, patch, pathLink, problem, sessionLink, table,
+  badge, button, card, dialog, facts, h, loginOffer, note, notice, pager, patch, pathLink, problem, refusal,
+  sessionLink, table,
 } from './dom.js';
 import { count, duration, hex, plural, unmasked } from './format.js';
 import { repeat } from './live.js';
+import { login } from './login.js';
 import { cached, scanOwned } from './scan.js';
 
 const PERIOD_MS = 2000;
@@ -24,12 +26,12 @@ const isSessionId = text => /^0x[\da-f]{1,16}$/i.test(text);
  */
 function lister(signal) {
   const scan = cached(WALK_PERIOD_MS, root => scanOwned(root, signal));
-  let refusal; // the server logs and counts each one, so it is not asked again
+  let denial; // the server logs and counts each one, so it is not asked again
   return async ({ from, limit }) => {
-    const { value, failure } = refusal ? {} : await attempt(get('commands/sessions', { from, limit }, signal));
+    const { value, failure } = denial ? {} : await attempt(get('commands/sessions', { from, limit }, signal));
     if (value && !value.only_own) return value;
     if (failure && failure.code !== 'not_monitor') throw failure;
-    refusal ??= failure;
+    denial ??= failure;
     const { owned, partial } = await scan('/');
     const known = owned.filter(node => node.owner === 'session' && node.ephemeralOwner);
     const all = new Map([...Map.groupBy(known, node => node.ephemeralOwner)]
@@ -37,14 +39,15 @@ function lister(signal) {
     for (const session of value?.sessions ?? []) all.set(session.id, session);
     const ids = [...new Set([...all.keys(), value?.next ?? []].flat())].filter(id => id >= (from ?? '')).sort();
     const sessions = ids.slice(0, limit).map(id => all.get(id));
-    return { sessions, total: all.size, next: ids[limit], isLimited: true, refusal, partial };
+    return { sessions, total: all.size, next: ids[limit], isLimited: true, denial, partial };
   };
 }
 
-const scopeNote = ({ isLimited, refusal, partial }) => isLimited && note(
-  `You see only ${refusal ? 'the sessions' : 'your own sessions, and those'} that own nodes which you may read`,
+const scopeNote = ({ isLimited, denial, partial }) => isLimited && note(
+  `You see only ${denial ? 'the sessions' : 'your own sessions, and those'} that own nodes which you may read`,
   partial && ', among the first 10,000 that were looked at',
-  refusal ? `. The full list was refused: ${refusal.message}` : '. The full list needs the monitor right.');
+  denial ? `. The full list was refused: ${denial.message}` : '. The full list needs the monitor right.',
+  loginOffer());
 
 const unknown = () => h('span.dim', { title: 'Not in this member’s history, or not for your login to see' }, '–');
 
@@ -55,7 +58,7 @@ function clientCells({ client: { address, member, connection, ...client }, inter
   const logins = client.logins.length === 0 && session.account ? [session.account] : client.logins;
   return [[internal ? h('span.dim', 'a member’s HTTP writes') : address ? h('span.mono', address) : unknown(),
     roles && [' ', connection.held_back ? badge(`${roles}, held back`, 'warn') : badge(roles)]],
-  [logins.length > 0 ? h('span.text', unmasked(logins.join(', '))) : unknown(),
+  [logins.length > 0 ? h('span.logins', unmasked(logins.join(', '))) : unknown(),
     session.old_password && [' ', badge('old password', 'warn')]],
   member ?? unknown(), timeout ? h('span.nowrap', duration(timeout)) : unknown()];
 }
@@ -80,7 +83,15 @@ function askToEnd(session, refresh) {
   const timeout = session.timeout_ms ? `its timeout of ${duration(session.timeout_ms)}` : 'its timeout';
   const now = h('input', { type: 'checkbox', required: Boolean(session.terminated) });
   const submit = async () => {
-    await write(`v1/sessions/${session.id}`, { method: 'DELETE', query: { now: now.checked } });
+    const { failure } =
+      await attempt(write(`v1/sessions/${session.id}`, { method: 'DELETE', query: { now: now.checked } }));
+    // A session that has gone has no owner any more.
+    if (failure?.code === 'forbidden' && login.user !== null) {
+      throw refusal('this session is not yours, or has just ended', 'only its owner and administrators may end one');
+    }
+    if (failure) throw failure;
+    notice(now.checked ? `Session ${session.id} has ended.`
+      : `Session ${session.id} is ending. Its locks pass on after ${timeout}.`);
     refresh();
   };
   dialog(`End session ${session.id}?`, [
