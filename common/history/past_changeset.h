@@ -42,8 +42,8 @@ void past_changeset_count(struct past_changeset *changeset, const struct pando_c
 /* Likewise for any change in /zookeeper. */
 void past_changeset_count_system(
 	struct past_changeset *changeset, const struct pando_change *change);
-/* A listing reads no data, so what a changeset with PAST_ROLES has done to them takes another query. This takes a change
- * of POLICY_PATH, with its data, from the changeset's range of zxids. */
+/* A listing reads no data, so it takes another query to learn how a changeset has changed the roles. Give this each
+ * change of POLICY_PATH in its range of zxids, with the data. */
 void past_changeset_explain_roles(
 	struct past_changeset *changeset, const struct pando_change *change);
 /* Adds the changes of another, which has some. A range grows to cover them. */

@@ -157,7 +157,7 @@ LIBRARIES = {
     "event2/": ["daemon/front/v1/", "daemon/front/port/", "daemon/front/etcd/", "daemon/front/consul/",
                 "daemon/net/http/", "daemon/run/run_http.c", "daemon/admin/admin_monitor.c",
                 "daemon/net/transport/", "libclient/include/"],
-    "zstd.h": ["common/backup/", "daemon/history/history_block.c",
+    "zstd.h": ["common/backup/", "common/unpack/", "daemon/history/history_block.c",
                "daemon/history/history_delta.h"],
     "openssl/": ["common/accounts/",
                  "common/pki/", "common/audit/", "common/backup/", "common/text/base64.c", "daemon/front/v1/",

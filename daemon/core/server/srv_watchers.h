@@ -9,8 +9,8 @@ struct srv_watcher {
 	int64_t session_id; /* 0 for a caller without one */
 	const char *client; /* ADDRESS:PORT */
 	const char *port;   /* "zookeeper", "http", "etcd" or "consul"; static */
-	const char
-		*kind; /* "data", "children", "persistent", "recursive", "key" or "range"; static */
+	/* "data", "children", "persistent", "recursive", "key" or "range"; static. */
+	const char *kind;
 	struct rt_vec identities;
 	struct rt_slice path;     /* of the node, or of a range's keyspace */
 	struct rt_slice from, to; /* of a range, as etcd names it; otherwise empty */

@@ -96,7 +96,7 @@ def creates_and_deletes(rng):
                     http=("DELETE", f"/nodes{path}?recursive", None))
     for test in "--empty", "--name plain", "--idle 1ms":
         yield Write(f"find /shop/dir {test} --delete -y", ["/shop/dir"], {"/shop/dir": ""})
-    yield Write("find /shop --name plain --delete -y", ["/shop/plain"], {"/shop/plain": None})
+    yield Write("find /shop -d 1 --name plain --delete -y", ["/shop/plain"], {"/shop/plain": None})
     yield Write("find /shop/dir --delete", [], ordinary=False)
     yield Write("delete -rf /billing", ["/billing"], {"/billing": None}, allows=("unlocked",),
                 op={"op": "delete", "path": "/billing", "recursive": True},

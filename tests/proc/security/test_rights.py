@@ -51,7 +51,7 @@ def ensemble(t, more=None):
         policy += [f"bind {name} user:{name}" for name in ("app", "other", "monitor", "backup")]
         path = pathlib.Path(s.server.folder, "policy")
         path.write_text("\n".join(policy))
-        for line in f"access load {path}", "create /app", "create /other", "admin add ann", "admin add removed":
+        for line in f"access load -a {path}", "create /app", "create /other", "admin add ann", "admin add removed":
             s.run(line)
         s.run("access close --force")
         t.ok("user:ann: no role" not in s.run("user list", who=CALLERS["R"]), "an administrator needs no other role")

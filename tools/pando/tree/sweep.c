@@ -138,7 +138,8 @@ static size_t match_bytes(const struct sweep *s, const struct found_match *m)
 	return bytes;
 }
 
-/* Children go first. In a piece of a match, a pzxid may be that of an earlier piece; but a new child fails the delete. */
+/* Children go first. In a piece of a match, a pzxid may be that of an earlier piece, but a new child still fails the
+ * delete. */
 static void add_deletes(
 	const struct sweep *s, struct pando_multi *m, size_t first, size_t end, bool is_whole)
 {
@@ -180,7 +181,7 @@ static int skip_refused(struct sweep *s, const struct found_match *m, int result
 	return OK;
 }
 
-/* Completes "it ..." if the match has to stay; else NULL. Static. */
+/* Why the match has to stay, or NULL. Static. */
 static const char *objection(const struct sweep *s, const struct found_match *m)
 {
 	if (s->found->nodes[m->first].is_busy)
