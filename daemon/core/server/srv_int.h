@@ -389,7 +389,8 @@ struct srv {
 
 	uint64_t event_bytes; /* of all events so far */
 	bool reviews_watches; /* a connection needs that */
-	bool withholds_deletion, reviews_deletions; /* srv_withheld.c */
+	bool reviews_deletions;
+	uint64_t awaited_paths; /* a Bloom filter of those on which a withheld deletion waits */
 	size_t told_bytes; /* of events since the driver was last asked to send them */
 	/* Of the batch that srv_feed is at: what was told of it, and whether part of the next change was. */
 	uint32_t fed_changes;

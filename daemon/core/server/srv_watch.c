@@ -291,6 +291,8 @@ bool watch_change(
 		.path_hash = h->path_hash,
 		.readers = h->readers,
 	};
+	if (e.type != WIRE_EVENT_DATA_CHANGED)
+		withheld_node_changed(s, h->path_hash);
 	if (!tell(s, &e, only))
 		return false;
 	if (h->parent.p == NULL)
@@ -315,8 +317,9 @@ static void note_acl(struct srv *s, struct rt_list *watches, const struct change
 
 void watch_acl_changed(struct srv *s, const struct change_node *node)
 {
-	struct watch_path *p = path_find(s, node->path, path_hash(s, node->path));
-	withheld_any_acl_changed(s);
+	uint32_t hash = path_hash(s, node->path);
+	struct watch_path *p = path_find(s, node->path, hash);
+	withheld_node_changed(s, hash);
 	for (unsigned i = 0; p != NULL && i < WATCH_LISTS; i++)
 		note_acl(s, &p->watches[i], node, true);
 	struct srv_way way = { 0, s->config.hash_seed };

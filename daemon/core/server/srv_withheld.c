@@ -92,9 +92,11 @@ void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_no
 	schedule(s, w->conn);
 }
 
-void withheld_any_acl_changed(struct srv *s)
+static uint64_t bit_of(uint32_t path_hash) { return UINT64_C(1) << path_hash % 64; }
+
+void withheld_node_changed(struct srv *s, uint32_t path_hash)
 {
-	if (s->withholds_deletion)
+	if (s->awaited_paths & bit_of(path_hash))
 		s->reviews_deletions = s->reviews_watches = true;
 }
 
@@ -141,7 +143,9 @@ static void review(struct srv *s, const struct state *view, struct watch *w)
 		return;
 	const struct znode *n = read_find(view, path_of(w));
 	if (n == NULL && w->kind < WATCH_PERSISTENT && awaits_parent(s, view, w))
-		s->withholds_deletion = true;
+		s->awaited_paths |=
+			bit_of(w->path->hash) |
+			bit_of(srv_path_hash(path_parent(path_of(w)), s->config.hash_seed));
 	else if (n == NULL || w->has_opened_below ||
 		 conn_may(s, w->conn, WIRE_PERM_READ, path_of(w), state_acl(view, n)))
 		release(s, w, n != NULL);
@@ -150,7 +154,8 @@ static void review(struct srv *s, const struct state *view, struct watch *w)
 void withheld_review(struct srv *s, const struct state *view)
 {
 	bool reviews_all = s->reviews_deletions;
-	s->withholds_deletion &= !reviews_all;
+	if (reviews_all)
+		s->awaited_paths = 0;
 	s->reviews_watches = s->reviews_deletions = false;
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		struct srv_conn *c = s->conns[i];

@@ -12,8 +12,8 @@ void withheld_identity_added(struct srv *s, struct srv_conn *c);
 void withheld_roles_changed(struct srv *s);
 /* The watch is on that node, or is recursive and above it. */
 void withheld_acl_changed(struct srv *s, struct watch *w, const struct change_node *node);
-/* Call it for every change of an ACL. */
-void withheld_any_acl_changed(struct srv *s);
+/* Call it whenever a node is created or deleted, or gets another ACL. */
+void withheld_node_changed(struct srv *s, uint32_t path_hash);
 /* Due while `reviews_watches` is set. It may remove watches. */
 void withheld_review(struct srv *s, const struct state *view);
 

@@ -97,6 +97,26 @@ def test_withheld_events(t, shop):
     t.eq(c.take_events(), [(CHANGED, "/shop/quiet"), (CREATED, "/shop/tree/open")], "the watches that are left")
 
 
+@pytest.mark.parametrize("end", ["parent opened", "parent deleted", "node created"])
+def test_a_withheld_deletion_arrives(t, end):
+    with Shop(t, "acl") as s:
+        for path in "/shop/lock", "/shop/lock/first":
+            s.root.must("create", path)
+        c = client(s.server, s.login)
+        c.must("children", "/shop/lock/first", True)
+        s.set_acls("/shop/lock", ALL & ~READ)
+        s.root.must("delete", "/shop/lock/first")
+        t.eq(c.take_events(), [], "while the parent may not be listed")
+        match end:
+            case "parent opened":
+                s.set_acls("/shop/lock", ALL)
+            case "parent deleted":
+                s.root.must("delete", "/shop/lock")
+            case "node created":
+                s.root.must("create", "/shop/lock/first")
+        t.eq(c.take_events(), [(DELETED, "/shop/lock/first")], "afterwards")
+
+
 def test_only_a_change_of_the_right_is_reported(t):
     closed = acl_world(ALL & ~READ)
     with Shop(t) as s:
