@@ -2,6 +2,7 @@
 
 import json
 import random
+import types
 
 import pytest
 
@@ -10,6 +11,7 @@ import zkwire
 from command import Tool, expect, pando
 from interloper import Interloper
 from shifted_clocks import ShiftedClocks
+from teams import TeamServer
 from variants import Variant
 
 MONTH_S = 30 * 86400
@@ -142,6 +144,24 @@ def test_one_undo(t, site):
         t.eq((newest["verb"], newest["deleted"]), ("find", 7001), "its line")
         expect(t, pando(site.server, "undo", "--yes", newest["id"]), 0)
         t.eq(site.tool.must("count", "/many"), "7001\n", "after the undo")
+
+
+def test_held_semaphores_stay(t):
+    s = TeamServer(t)
+    with s.server, s.server.client() as client:
+        create(client, "/k", "/k/held", "/k/held-__lock__", "/k/free", "/k/free-__lock__")
+        create(client, "/k/held/" + LEASE, data=b"me", flags=1)
+        s.run("find /k --empty --delete -y", "2 nodes deleted", status=5)
+        t.eq(sorted(client.must("children", "/k")), ["held", "held-__lock__"], "kazoo's")
+        session = s.consul.request("PUT", "/v1/session/create", {}, "{}").json["ID"]
+        holders = json.dumps({"Limit": 1, "Holders": {session: True}})
+        for key, value in (f"held/{session}?acquire={session}", ""), ("held/.lock", holders), ("free/.lock", "{}"):
+            t.eq(s.consul.request("PUT", "/v1/kv/" + key, {}, value).json, True, key)
+        t.eventually(lambda: "/consul/free" in s.run("find /consul --idle 1s"), "the second has passed")
+        t.eq(s.run("find /consul --idle 1s").split(), ["/consul/free"], "Consul's")
+        chrooted = pando(types.SimpleNamespace(hosts=s.server.hosts + "/consul"), "find", "/", "--idle", "1s")
+        t.eq(expect(t, chrooted, 0).split(), ["/free"], "where a chroot hides the keyspace")
+        s.run("find /consul --name .lock --delete -y", "1 node deleted", status=5)
 
 
 def test_without_idle_only_leaves_go(t, site):

@@ -180,20 +180,40 @@ static void show_match(struct app *a, const struct call *c, const struct walk_no
 struct kept {
 	struct found found;
 	struct path_set gates; /* of kazoo's semaphores, which make a lease of a node beside them */
+	struct path_set spared; /* nodes that look like data, but serve a semaphore that is held */
 };
 
 static void kept_done(struct kept *k)
 {
 	found_done(&k->found);
 	path_set_clear(&k->gates);
+	path_set_clear(&k->spared);
 }
 
 static bool is_servers_own(struct app *a, const struct walk_node *n)
 {
 	AUTO(rt_freep) char *whole = full_path(link_chroot(&a->main), n->path);
 	const struct keyspace *ks = keyspace_of(&a->main, n->path);
+	/* Without the list, any ancestor may be the root of a keyspace. */
+	const char *name = keyspaces_are_hidden(&a->main) ? strstr(whole, "/%") : NULL;
 	return past_is_system_node(whole) || n->class == NODE_OWN ||
-	       (ks != NULL && strcmp(ks->root, n->path) == 0);
+	       (ks != NULL && strcmp(ks->root, n->path) == 0) ||
+	       (name != NULL && key_path_is_reserved(rt_slice_of(whole, (size_t)(name - whole)),
+					rt_slice_str(whole)));
+}
+
+/* Consul's semaphore lists its holders in a key beside theirs. kazoo's is recognised by its gate, which is empty while
+ * nobody waits. A search for idle subtrees keeps all nodes, so mark_leases finds that gate by itself. */
+static void note_semaphore(const struct walk_node *n, bool is_idle_search, struct kept *k)
+{
+	AUTO(rt_freep) char *path = NULL;
+	if (n->stat->ephemeral_owner != 0 && names_a_key(n->path))
+		path = rt_format("%.*s" SEMAPHORE_KEY_NAME,
+			(int)(strrchr(n->path, '/') + 1 - n->path), n->path);
+	else if (n->stat->num_children > 0 && !is_idle_search)
+		path = rt_format("%s" RC_KAZOO_GATE, n->path);
+	if (path != NULL)
+		path_set_add(&k->spared, path);
 }
 
 static int keep_node(struct app *a, const struct filter *f, const struct walk_node *n,
@@ -203,6 +223,7 @@ static int keep_node(struct app *a, const struct filter *f, const struct walk_no
 	size_t semaphore_len = lock_semaphore_len(n->path);
 	if (semaphore_len > 0 && n->path[semaphore_len] == RC_KAZOO_GATE[0])
 		path_set_add(&k->gates, n->path);
+	note_semaphore(n, is_idle_search, k);
 	is_match &= !f->deletes || n->depth > 0;
 	if (!is_idle_search && (!is_match || n->stat->num_children != 0 || is_servers_own(a, n)))
 		return OK;
@@ -229,6 +250,7 @@ static int mark_leases(struct app *a, const char *top, struct kept *k)
 	for (size_t i = 0; r == OK && i < k->found.count; i++) {
 		const char *path = found_path(&k->found, i);
 		k->found.nodes[i].is_busy |= held.set.count > 0 && path_set_has(&held, path);
+		k->found.nodes[i].is_busy |= path_set_has(&k->spared, path);
 		if (!lock_needs_gate(path))
 			continue;
 		AUTO(rt_freep)
@@ -293,6 +315,7 @@ static int search(struct app *a, const struct call *c, const struct filter *f)
 	struct idle_since since;
 	AUTO(kept_done) struct kept kept = { 0 };
 	rt_set_init(&kept.gates.set);
+	rt_set_init(&kept.spared.set);
 	int hidden = OK, r = keeps ? keyspaces_load(a, &a->main) : OK;
 	if (r == OK && is_idle_search)
 		r = find_idle_since(a, f, &since);
