@@ -215,6 +215,9 @@ def test_packed_values(t, tool, client):
          ["/packed/" + name for name in packed], "find")
     client.must("create", "/packed/text", b"x^ only looks like zlib")
     t.eq(tool.must("get", "--decode", "/packed/text"), "x^ only looks like zlib", "plain text")
+    wide = b"[" + b"{}," * 1000000 + b"{}]"
+    client.must("create", "/packed/wide", zstd.compress(wide))
+    t.ok(tool.run("get", "--decode", "/packed/wide")[:2] == (0, wide), "too many values to indent")
     client.must("create", "/packed/bomb", zstd.compress(bytes(65 << 20)))
     t.eq(tool.fails(10, "more than 64 MiB", "get", "--decode", "/packed/bomb"), b"", "too large")
     tool.fails(10, "/packed/bomb", "find", "/packed", "--value", "host")

@@ -145,7 +145,8 @@ int watchers_run(struct app *a, const struct call *c)
 		return r;
 	for (char *rest = rt_buf_text(&troubles); *rest != '\0';)
 		app_warn(a, "%s", strsep(&rest, "\n"));
-	return has_any ? app_fail(a, DEGRADED, "the watches at these members are missing: %s",
+	return has_any ? app_fail(a, DEGRADED,
+				 "the watches at these members are missing: %s; if they are up, name them with -s",
 				 rt_buf_text(&unseen))
 		       : app_fail(a, NO_SERVER, "no member has listed its watches");
 }

@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_text.h"
 
 enum { UNPACKED_MIB_MAX = 64, UNPACKED_BYTES_MAX = UNPACKED_MIB_MAX << 20, INDENT_WIDTH = 2 };
+enum { INDENTED_VALUES_MAX = 1000000 }; /* jansson takes up to 230 bytes for each */
 
 int decoded_set(struct app *a, struct decoded *d, const char *path, struct rt_slice value)
 {
@@ -29,9 +30,20 @@ int decoded_set(struct app *a, struct decoded *d, const char *path, struct rt_sl
 	return OK;
 }
 
+/* At least as many as the text has, if it is JSON. */
+static size_t count_values(struct rt_slice text)
+{
+	size_t count = 1;
+	for (size_t i = 0; i < text.len; i++)
+		count += text.p[i] == ',' || text.p[i] == '[' || text.p[i] == '{';
+	return count;
+}
+
 /* jansson only checks the text, since its own output would round numbers and drop repeated keys. */
 void decoded_indent(struct decoded *d)
 {
+	if (count_values(d->data) > INDENTED_VALUES_MAX)
+		return;
 	json_t *parsed = json_loadb((const char *)d->data.p, d->data.len,
 		JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
 	if (parsed == NULL)
