@@ -120,6 +120,13 @@ def test_a_key_below_a_key(t, page, s):
     page.click("dialog button", "Create")
     page.selected("/etcd/app/port=")
     t.eq(s.call("kv/range", ROOT, key=b64(b"/app/port")).json["kvs"][0]["value"], b64(b"80"), "etcd has it")
+    s.call("kv/put", ROOT, key=b64(b"/folder/"))
+    page.node("/etcd/folder/=")
+    page.click("button", "New child")
+    page.type("[name=name]", "port")
+    page.find("dialog .result", "The key /etcd/folder/port=")
+    page.click("dialog button", "Create")
+    page.selected("/etcd/folder/port=")
     page.go("tree?search=app/port&in=/")
     page.find(".match", "/etcd/app/port=")
 
@@ -127,12 +134,15 @@ def test_a_key_below_a_key(t, page, s):
 def test_what_only_the_server_writes(t, page, s):
     s.call("kv/put", ROOT, key=b64(b"/dir/k"))
     visit(page, s, ROOT)
-    for path, action, reason in (("/etcd", "Delete", "root of a keyspace"), ("/zookeeper", "Delete", "server's own"),
-                                 ("/etcd/dir", "Edit", "has no data")):
+    for path, action, reason in ("/etcd", "Delete", "root of a keyspace"), ("/zookeeper", "Delete", "server's own"):
         page.node(path)
         page.click("button:enabled", action)
         page.find("dialog .problem", reason)
         cancel(page)
+    page.node("/etcd/dir")
+    page.click("button:enabled", "Edit")
+    page.find(".editor .problem", "has no data")
+    page.click(".editor button", "Cancel")
     t.ok("has no data" in s.api.put("/nodes/etcd/dir", b"x").body.decode(), "the API's reason")
     s.call("kv/put", ROOT, key=b64(b"/dir/k"), value=b64(b"v"))
     t.eq(s.api.put("/nodes/etcd/dir/k=", bytes(1400000)).status, 200, "a key as large as etcd allows")
@@ -147,7 +157,7 @@ def test_secrets_stay_in_their_place(t, page, s):
     secret = stored.strip().partition("=")[2]
     visit(page, s, ROOT)
     page.node(LAYER)
-    for text, says in ((stored.replace("db.password", "db.pass"), "would not decrypt under another name"),
+    for text, says in ((stored.replace("db.password", "db.pass"), "another name"),
                        ("db.password: plain", "as plain text"), ("db.password plain", "as plain text")):
         page.edit(text)
         page.click("button", "Save")
@@ -155,6 +165,15 @@ def test_secrets_stay_in_their_place(t, page, s):
         discard(page)
         clear.write_text(text)
         s.run(f"set -f {clear} {LAYER}", "db.password", status=1)
+    clear.write_text(stored.replace("db.password", "db.pass"))
+    s.run(f"set --plaintext -f {clear} {LAYER}")
+    page.node("/shop")
+    page.node(LAYER)
+    page.find(".pane", "db.pass=")
+    page.edit(stored)
+    page.click("button", "Save")
+    page.click(".editor .override button", "encrypted for this name")
+    t.eventually(lambda: s.api.get("/nodes" + LAYER)["data"] == stored, "the repair of a wrong name")
     page.node("/shop")
     page.edit(secret)
     page.click("button", "Save")

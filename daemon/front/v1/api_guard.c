@@ -123,12 +123,18 @@ struct http_error api_exposure_error(
 	const char *property = verdict->property;
 	if (verdict->moves_secret) {
 		rt_buf_fmt(text,
-			"the secret of the property %s would not decrypt under another name",
+			"the secret of the property %s would get another name, but decrypts only "
+			"under the one that it was encrypted for",
 			property);
+		rt_buf_put(text, "", 1);
+		size_t remedy = text->len;
+		rt_buf_fmt(text,
+			"use `pando config set --encrypt`, or if the new name is that one, %s%c",
+			option, '\0');
 		return (struct http_error){ .status = 409,
 			.code = "secret_moved",
-			.message = rt_buf_text(text),
-			.remedy = "encrypt it for that name with `pando config set --encrypt`" };
+			.message = (const char *)text->p,
+			.remedy = (const char *)text->p + remedy };
 	}
 	rt_buf_fmt(text, "%s%s is encrypted, and the new value is not%c",
 		*property != '\0' ? "the property " : "the stored value", property, '\0');

@@ -11,8 +11,9 @@ import { offerUndo } from './undo.js';
 /** A key has no children, so the keys "below" it belong to the directory of its name. */
 async function directoryOf(path) {
   if (!path.endsWith('=')) return path;
-  const { value } = await attempt(getNodes([childOf(path.slice(0, -1), randomId())], undefined, { short: true }));
-  return value?.[0].path.endsWith('=') ? path.slice(0, -1) : path;
+  const directory = path.replace(/\/?=$/, '') || '/';
+  const { value } = await attempt(getNodes([childOf(directory, randomId())], undefined, { short: true }));
+  return value?.[0].path.endsWith('=') ? directory : path;
 }
 
 export async function askToCreate(selected) {

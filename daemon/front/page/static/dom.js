@@ -83,6 +83,9 @@ const EXPLANATIONS = {
   changed: ['The node has changed', 'Nothing was written. Look at it again first.'],
   encrypted: ['This would store a secret as plain text',
     'Nothing was written. To keep it encrypted, use pando set --encrypt, or for a layer pando config set --encrypt.'],
+  secret_moved: ['This would give a secret another name',
+    'Nothing was written. A secret decrypts only under the name that it was encrypted for. For a new name, use '
+    + 'pando config set --encrypt.'],
   history_off: ['No history', 'This member keeps none.'],
   history_pruned: ['Too old', 'This member’s history does not reach back so far.'],
   history_gap: ['A gap in the history', 'This member lacks some of the changes since then. Another may have them.'],

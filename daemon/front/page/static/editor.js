@@ -10,6 +10,7 @@ import { offerUndo } from './undo.js';
 // The button that goes on in spite of a refusal, by its code.
 const OVERRIDES = {
   encrypted: ['Save as plain text', { plaintext: true }],
+  secret_moved: ['It was encrypted for this name', { plaintext: true }],
   no_parent: ['Create it with empty parents', { parents: true }],
 };
 
@@ -72,6 +73,12 @@ export class Editor {
 
   focus() {
     this.#input.focus();
+  }
+
+  /** Says why no save would work. */
+  refuse(failure) {
+    this.#failure = failure;
+    this.#render();
   }
 
   update(node) {

@@ -7,7 +7,7 @@ import { askToCreate } from './create.js';
 import { contentOf, dataView } from './data.js';
 import { askToDelete } from './delete.js';
 import {
-  badge, button, card, dialog, download, facts, h, patch, pathLink, problem, refusal, sessionLink, whileBusy,
+  badge, button, card, download, facts, h, patch, pathLink, problem, refusal, sessionLink, whileBusy,
 } from './dom.js';
 import { Editor, beginDraft, hasDraft } from './editor.js';
 import { askToExport } from './export.js';
@@ -133,16 +133,17 @@ export class NodePane {
     this.#data.replaceChildren(this.#editor.element);
   }
 
-  // A directory of keys never has data, so only an empty node can be one.
+  // The editor opens before anything is asked, or the next keys would be taken for shortcuts. A directory of keys never
+  // has data, so only an empty node can be one.
   async #edit() {
-    const node = this.#node, query = { use: true, depth: 0 };
-    const { value } = node.stat.dataLength === 0 ? await attempt(getNode(this.#path, query, this.#signal)) : {};
-    if (value?.unsettable) return dialog(`Edit ${unmasked(this.#path)}`, problem(refusal(value.unsettable)));
-    if (this.#editor || this.#signal.aborted) return;
-    beginDraft(node);
+    beginDraft(this.#node);
     this.#openEditor();
-    this.#editor.focus();
+    const editor = this.#editor;
+    editor.focus();
     this.#render();
+    if (this.#node.stat.dataLength > 0) return;
+    const { value } = await attempt(getNode(this.#path, { use: true, depth: 0 }, this.#signal));
+    if (value?.unsettable && editor === this.#editor) editor.refuse(refusal(value.unsettable));
   }
 
   #heading() {

@@ -1,7 +1,7 @@
 // Finding nodes by name or value. The server filters the names of a directory's children in one request, however many
 // they are. The rest takes a walk, which pauses after a while unless it is told to go on.
 import { attempt, getNode, subtreesAt } from './api.js';
-import { excerpt, withoutSecrets } from './data.js';
+import { excerpt, hasSecret, withoutSecrets } from './data.js';
 import { button, h, note, patch, problem } from './dom.js';
 import { count, plural, unmasked } from './format.js';
 import { sleep } from './live.js';
@@ -44,7 +44,7 @@ export async function search(element, scope, text, signal, widen) {
 
   function add(nodes) {
     for (const stored of nodes) {
-      const node = stored.data ? { ...stored, data: withoutSecrets(stored.data) } : stored;
+      const node = hasSecret(stored) ? { ...stored, data: withoutSecrets(stored.data), stat: {} } : stored;
       const isInValue = node.data?.includes(text), isInName = nameOf(node.path).includes(text);
       const isOwnName = node.path === scope && !isInValue;
       const isInSecret = !isInValue && !isInName && stored.data?.includes(text);

@@ -120,8 +120,9 @@ char *set_objection_text(const char *path, const struct set_verdict *verdict)
 	if (!verdict->moves_secret)
 		return exposure_text(path, verdict->property);
 	return rt_format(
-		"%s: the secret of %s would not decrypt under another name; use `config set "
-		"--encrypt`, or add --plaintext to write it anyway",
+		"%s: the secret of %s would get another name, but decrypts only under the one that "
+		"it was encrypted for; use `config set --encrypt`, or if the new name is that one, "
+		"--plaintext",
 		path, verdict->property);
 }
 
