@@ -144,8 +144,9 @@ def test_the_service_with_standbys(t, admin, members):
 
 
 def recipe(text):
-    return pages.block("docs/use/recipes.md", text).replace(
-        "a.example.com:2181,b.example.com:2181,c.example.com:2181", SERVERS)
+    (found,) = [block.text for name in ("recipes", "cron") for block in pages.blocks(pages.ROOT / f"docs/use/{name}.md")
+                if text in block.text]
+    return found.replace("a.example.com:2181,b.example.com:2181,c.example.com:2181", SERVERS)
 
 
 def install_script(host, path, text):

@@ -1,4 +1,4 @@
-"""The programs of docs/use/recipes.md, as a reader would install them on a host."""
+"""The programs of docs/use/recipes.md and cron.md, as a reader would install them on a host."""
 
 import functools
 import pathlib
@@ -18,7 +18,7 @@ import pki
 
 GUIDE = "docs/use/recipes.md"
 EXAMPLES = pages.ROOT / "recipes/examples"
-UNIT, CRONTAB = pages.block(GUIDE, "[Service]"), pages.block(GUIDE, "-- /opt/app/report")
+UNIT, CRONTAB = pages.block(GUIDE, "[Service]"), pages.block("docs/use/cron.md", "-- /opt/app/report")
 RESTART_S = int(re.search(r"^Restart=always\nRestartSec=(\d+)$", UNIT, re.M)[1])
 ONCE_WITHIN_S = int(re.search(r"--once-within (\d+)s", CRONTAB)[1])
 # Stands for /opt/app/scheduler, and behaves like the other programs. It ends with its input.
