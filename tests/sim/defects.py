@@ -159,6 +159,12 @@ SERVER_DEFECTS = [
      ": ZK_RUNTIME_INCONSISTENCY);", ": ZK_OK);"),
     ("a transaction ignores the level of its entry", "daemon/core/state/state_multi.c",
      "if (level < (op.guard.is_set ? DISK_GUARD_LEVEL : op_def(op.op)->level))", "if (false)"),
+    ("a guarded set ignores the mzxid", "daemon/core/state/state_guard.c",
+     "	if (has_changed)\n", "	if (false)\n"),
+    ("a guarded set leaves a container", "daemon/core/state/state_guard.c",
+     "amend.persists = true;", "amend.persists = false;"),
+    ("a guarded delete takes a new owner's node", "daemon/core/state/state_guard.c",
+     "return since > w->guard.zxid &&", "return since > w->guard.zxid + 1 &&"),
     ("a recursive delete goes by the order of siblings", "daemon/core/state/state_txn.c",
      "qsort(all, count, sizeof *all, newest_first);",
      "for (uint32_t i = 0; i < count / 2; i++) { struct subtree_node x = all[i]; all[i] = all[count - 1 - i]; "

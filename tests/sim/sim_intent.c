@@ -25,6 +25,22 @@ static void encode_variant(struct rt_buf *b, const struct load_op *o)
 		MAKE(b, wire_check_version_request, { path, -1 });
 }
 
+static void encode_guarded(struct rt_buf *b, const struct load_op *o)
+{
+	struct rt_slice path = rt_slice_str(o->path);
+	bool is_set = o->op == WIRE_OP_SET_DATA;
+	MAKE(b, wire_multi_header,
+		{ .type = is_set ? WIRE_OP_PANDO_GUARDED_SET : WIRE_OP_PANDO_GUARDED_REMOVE,
+			.err = -1 });
+	if (is_set)
+		MAKE(b, wire_guarded_set_request,
+			{ { path, rt_slice_str(o->data), o->version },
+				{ WIRE_GUARD_CONTAINER, o->guard_zxid } });
+	else
+		MAKE(b, wire_guarded_remove_request,
+			{ { path, LOAD_SUBTREE_LIMIT }, { o->guard_zxid } });
+}
+
 static void encode_condition(struct rt_buf *b, const struct load_request *q, struct rt_slice path)
 {
 	struct rt_buf compare;
@@ -46,7 +62,9 @@ static void encode_multi(struct rt_buf *b, const struct load_request *q)
 	if (q->conditional)
 		encode_condition(b, q, rt_slice_str(path));
 	for (const struct load_op *o = q->ops; o < q->ops + q->count; o++) {
-		if (o->variant && o->op != WIRE_OP_SET_DATA) {
+		if (o->guarded) {
+			encode_guarded(b, o);
+		} else if (o->variant && o->op != WIRE_OP_SET_DATA) {
 			encode_variant(b, o);
 		} else {
 			MAKE(b, wire_multi_header, { .type = o->op, .err = -1 });

@@ -161,6 +161,19 @@ void load_draw(struct sim_client *c, struct load_request *ret)
 	ret->op = ret->count > 1 ? WIRE_OP_MULTI : ret->ops[0].op;
 }
 
+/* Its zxid is near that of the node's last change, so that the guard both holds and narrowly fails. */
+static void add_guard(struct sim_client *c, struct load_op *o)
+{
+	const struct mtree_state *node = newest(c, o->path);
+	bool is_set = o->op == WIRE_OP_SET_DATA;
+	o->guarded = o->variant && (is_set || o->op == WIRE_OP_DELETE);
+	if (!o->guarded || node == NULL)
+		return;
+	o->guard_zxid = (is_set ? node->stat.mzxid : node->stat.pzxid) - (draw(c, 3) == 0);
+	if (is_set && draw(c, 2) == 0)
+		o->guard_zxid = -1;
+}
+
 void load_add_transactions(struct sim_client *c, struct load_request *q)
 {
 	/* By the seed and not by a draw, so that all other runs stay as they are. */
@@ -170,6 +183,9 @@ void load_add_transactions(struct sim_client *c, struct load_request *q)
 	q->op = WIRE_OP_MULTI;
 	for (uint32_t i = 0; i < q->count; i++)
 		q->ops[i].variant = draw(c, 3) > 0;
+	bool has_guards = c->sim->seed % 16 == 5 || c->sim->seed % 16 == 9;
+	for (uint32_t i = 0; has_guards && i < q->count; i++)
+		add_guard(c, &q->ops[i]);
 	char path[16];
 	snprintf(path, sizeof path, "/k%u", q->key);
 	const struct mtree_state *node = newest(c, path);

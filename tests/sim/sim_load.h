@@ -27,6 +27,9 @@ struct load_op {
 	bool container; /* this and a TTL only outside a multi */
 	int64_t ttl_ms;
 	bool variant; /* a create with parents, a recursive delete or a check for absence */
+	/* Of a set or a recursive delete. Values are never secrets, so a set's guard is for containers alone. */
+	bool guarded;
+	int64_t guard_zxid;
 };
 
 struct load_request {
@@ -44,7 +47,7 @@ struct load_request {
 
 /* Draws the client's next request. */
 void load_draw(struct sim_client *c, struct load_request *ret);
-/* In some runs, turns some of the writes that were drawn into ones that need feature version 5. */
+/* In some runs, turns some of the writes that were drawn into ones that need feature version 5 or 13. */
 void load_add_transactions(struct sim_client *c, struct load_request *q);
 /* The enum wire_create_mode of a create. */
 int32_t load_mode(const struct load_op *o);

@@ -185,7 +185,7 @@ struct write {
 	struct rt_reader request;
 	struct rt_buf *reply;
 	struct rt_vec identities;
-	bool needs_txn_level;
+	uint8_t needed_level; /* of a multi */
 };
 
 static void reply_with_stat(struct write *w, struct rt_slice path)
@@ -244,9 +244,50 @@ static int32_t run_get(struct write *w)
 	return ZK_OK;
 }
 
+static void need_level(struct write *w, uint8_t level)
+{
+	w->needed_level = level > w->needed_level ? level : w->needed_level;
+}
+
+static int32_t run_guarded_set(struct write *w)
+{
+	DECODE(&w->request, wire_guarded_set_request, q);
+	const struct mtree_state *node = mtree_get(w->tree, q.set.path, MTREE_NOW);
+	bool has_changed = node != NULL && q.guard.mzxid != -1 && q.guard.mzxid != node->stat.mzxid;
+	if (roles_refuse_set(w->tree, w->identities, q.set.path))
+		return ZK_NO_AUTH;
+	int32_t err = mtree_set(w->tree, w->txn, &q.set);
+	if (err != ZK_OK || has_changed)
+		return err ?: ZK_BAD_VERSION;
+	if (q.guard.guards & WIRE_GUARD_CONTAINER)
+		mtree_persist(w->tree);
+	reply_with_stat(w, q.set.path);
+	return ZK_OK;
+}
+
+/* What this very transaction has created is its caller's own. */
+static int32_t run_guarded_remove(struct write *w)
+{
+	DECODE(&w->request, wire_guarded_remove_request, q);
+	size_t first = w->tree->change_count;
+	int32_t err = mtree_delete_subtree(w->tree, w->txn, q.remove.path, q.remove.limit);
+	for (size_t i = first; err == ZK_OK && i < w->tree->change_count; i++) {
+		const struct mtree_change *change = &w->tree->changes[i];
+		const struct wire_stat *was = &change->path->states[change->index - 1].stat;
+		if (was->ephemeral_owner != 0 && was->czxid > q.guard.zxid &&
+			was->czxid != w->txn->zxid)
+			err = ZK_NEW_OWNER;
+	}
+	return err;
+}
+
 static int32_t run_txn_operation(struct write *w, int32_t op)
 {
-	w->needs_txn_level = true;
+	if (op == WIRE_OP_PANDO_GUARDED_SET || op == WIRE_OP_PANDO_GUARDED_REMOVE) {
+		need_level(w, 13);
+		return op == WIRE_OP_PANDO_GUARDED_SET ? run_guarded_set(w) : run_guarded_remove(w);
+	}
+	need_level(w, 5);
 	if (op == WIRE_OP_PANDO_CREATE_PARENTS)
 		return run_create_parents(w);
 	if (op == WIRE_OP_GET_DATA)
@@ -303,8 +344,12 @@ static int32_t run_branch(struct write *w, uint32_t most)
 			break;
 		bool as_create2 = h.type == WIRE_OP_CREATE_CONTAINER ||
 				  h.type == WIRE_OP_PANDO_CREATE_PARENTS;
-		MAKE(w->reply, wire_multi_header,
-			{ .type = as_create2 ? WIRE_OP_CREATE2 : h.type });
+		int32_t answered_as = as_create2                            ? WIRE_OP_CREATE2
+				      : h.type == WIRE_OP_PANDO_GUARDED_SET ? WIRE_OP_SET_DATA
+				      : h.type == WIRE_OP_PANDO_GUARDED_REMOVE
+					      ? WIRE_OP_REMOVE_RECURSIVE
+					      : h.type;
+		MAKE(w->reply, wire_multi_header, { .type = answered_as });
 		int32_t err = run_operation(w, h.type);
 		if (result == ZK_OK) {
 			result = err;
@@ -335,7 +380,7 @@ static int32_t run_conditional(struct write *w)
 		compare.relation == WIRE_COMPARE_RELATION_EQUAL);
 	const struct mtree_state *node = mtree_get(w->tree, compare.path, MTREE_NOW);
 	bool holds = node != NULL && node->stat.mzxid == compare.number;
-	w->needs_txn_level = true;
+	need_level(w, 5);
 	MAKE(w->reply, wire_multi_header, { .type = WIRE_OP_PANDO_IF });
 	MAKE(w->reply, wire_if_response, { .first_false = holds ? -1 : 0 });
 	size_t changes_before = w->tree->change_count, reply_before = w->reply->len;
@@ -361,7 +406,7 @@ static void run_multi(struct write *w, struct model_entry *e)
 		e->result = run_branch(w, UINT32_MAX);
 	}
 	MAKE(w->reply, wire_multi_header, { .type = -1, .done = true, .err = -1 });
-	if (w->needs_txn_level && w->level < 5) {
+	if (w->level < w->needed_level) {
 		mtree_roll_back(w->tree, changes_before);
 		rt_buf_clear(w->reply);
 		e->err = e->result = ZK_MARSHALLING_ERROR;
@@ -440,7 +485,7 @@ static void run_write(struct model *m, const struct mtree_txn *txn, uint8_t leve
 	struct rt_vec identities, struct model_session *s, struct model_entry *e)
 {
 	struct write w = { &m->tree, txn, level, rt_reader_of(e->request.p, e->request.len),
-		&e->reply, identities, false };
+		&e->reply, identities, 0 };
 	if (e->op == WIRE_OP_CLOSE_SESSION) {
 		end_session(m, txn, s);
 	} else if (e->op == WIRE_OP_PANDO_TERMINATE_SESSION) {

@@ -63,11 +63,15 @@ static bool may_grow(int32_t op, struct rt_reader request)
 	struct wire_delete_request skipped; /* the others that cannot grow have the same fields */
 	if (op != WIRE_OP_MULTI)
 		return op != WIRE_OP_DELETE && op != WIRE_OP_CHECK && op != WIRE_OP_CLOSE_SESSION &&
-		       op != WIRE_OP_REMOVE_RECURSIVE && op != WIRE_OP_CHECK_NOT_EXISTS;
-	while (wire_multi_header_decode(&request, &h) == 0 && !h.done)
+		       op != WIRE_OP_REMOVE_RECURSIVE && op != WIRE_OP_CHECK_NOT_EXISTS &&
+		       op != WIRE_OP_PANDO_GUARDED_REMOVE;
+	while (wire_multi_header_decode(&request, &h) == 0 && !h.done) {
 		if (may_grow(h.type, request) ||
 			wire_delete_request_decode(&request, &skipped) != 0)
 			return true;
+		if (h.type == WIRE_OP_PANDO_GUARDED_REMOVE)
+			(void)rt_get_i64(&request);
+	}
 	return false;
 }
 

@@ -269,6 +269,12 @@ int32_t mtree_set(
 	return ZK_OK;
 }
 
+void mtree_persist(struct mtree *t)
+{
+	const struct mtree_change *last = &t->changes[t->change_count - 1];
+	last->path->states[last->index].container = false;
+}
+
 int32_t mtree_create_ancestors(struct mtree *t, const struct mtree_txn *txn, struct rt_slice path,
 	const struct wire_create_request *like)
 {

@@ -76,6 +76,8 @@ int32_t mtree_delete(
 	struct mtree *t, const struct mtree_txn *txn, struct rt_slice path, int32_t version);
 int32_t mtree_set(
 	struct mtree *t, const struct mtree_txn *txn, const struct wire_set_data_request *q);
+/* Makes a container that has just been set persistent. */
+void mtree_persist(struct mtree *t);
 int32_t mtree_check(const struct mtree *t, struct rt_slice path, int32_t version);
 /* Creates the missing ancestors of a path like `like`, whose own path is ignored. After an error the caller must roll
  * back, as with the next. */

@@ -111,7 +111,8 @@ static bool was_judged(int result)
 {
 	return result == PANDO_OK || result == PANDO_NO_NODE || result == PANDO_NODE_EXISTS ||
 	       result == PANDO_BAD_VERSION || result == PANDO_NOT_EMPTY ||
-	       result == PANDO_NO_CHILDREN_FOR_EPHEMERALS || result == PANDO_NO_AUTH;
+	       result == PANDO_NO_CHILDREN_FOR_EPHEMERALS || result == PANDO_NO_AUTH ||
+	       result == PANDO_NEW_OWNER;
 }
 
 static void check_write(const struct user_op *o, const struct pando_reply *reply)
@@ -315,6 +316,10 @@ static int make_multi(
 			pando_multi_delete(m, o->path, o->version);
 		else
 			pando_multi_check(m, o->path, o->version);
+		if (o->guarded && o->op == WIRE_OP_SET_DATA)
+			pando_multi_guard_set(m, PANDO_PERSIST_CONTAINER, o->guard_zxid);
+		else if (o->guarded)
+			pando_multi_guard_delete(m, o->guard_zxid);
 	}
 	if (q->conditional) {
 		char path[16];
