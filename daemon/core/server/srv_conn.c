@@ -281,7 +281,7 @@ void conn_forget_session(struct srv *s, struct srv_conn *c)
 
 void conn_terminate(struct srv *s, struct srv_conn *c)
 {
-	conn_notice(s, c, "connection closed: the super user has ended session", c->session_id,
+	conn_notice(s, c, "connection closed for good: terminated session", c->session_id,
 		NOTICE_INFO_HEX);
 	detach(s, c, (struct node_touch){ .generation = DISK_TERMINATED_GENERATION });
 	conn_cut(s, c);

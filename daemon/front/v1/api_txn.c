@@ -124,7 +124,7 @@ static void fail_operation(struct call *call, int32_t err, const struct branch *
 	for (size_t parts; part >= (parts = 1 + adds_amend(t, at)); part -= parts)
 		at++;
 	const struct verdict *v = &t->verdicts[at];
-	bool set_has_lost = err == ZK_BAD_VERSION && v->set.is_retried;
+	bool set_has_lost = err == ZK_BAD_VERSION && v->refusal == ALLOWED && v->set.is_retried;
 	if (!set_has_lost && err != ZK_NEW_OWNER && (err != ZK_NOT_EMPTY || v->delete.limit == 0))
 		fail_at(call, err, b, at, part > 0);
 	else if (call_may_retry(call, &t->deadline_ms,

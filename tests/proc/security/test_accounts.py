@@ -192,7 +192,7 @@ def test_many_logins(t):
         t.eq(c.err("auth", "digest", logins[32]), zkwire.AUTHFAILED, "one too many")
         c = server.client(session=c.session.id, password=c.session.password, timeout=600000)
         c.send("auth", "digest", logins[-1])
-        wait_until(lambda: "super user" in str(pando("-s", server.hosts, "why", "--session", hex(c.session.id))),
+        wait_until(lambda: "disconnected for good" in pando(server, "why", "--session", hex(c.session.id))[1],
                    "its end")
 
 
