@@ -11,7 +11,7 @@ man_names = [
   'pando_process.3',
   'pando_set_sasl_password.3', 'pando_set_tls.3', 'pando_text.3', 'pando_timer_new.3', 'pando_watch_new.3',
   'libpando-recipes.3', 'pando_barrier.3', 'pando_cache.3', 'pando_counter.3', 'pando_grant.3', 'pando_member.3',
-  'pando_mutex.3', 'pando_queue.3', 'pando_service.3', 'pando_settings.3',
+  'pando_mutex.3', 'pando_queue.3', 'pando_service.3', 'pando_settings.3', 'pando_shards.3',
   'pandod.8', 'pandod-offline.8', 'pando.conf.5', 'pando-protocol.7', 'pando-disk.7', 'pando-metrics.7',
   'pando-consul.7', 'pandod-messages.7',
   'pando-etcd.7',

@@ -595,7 +595,8 @@ bool grant_has_token(struct pando_grant *g, int64_t fence)
 
 int grant_may_fence(struct pando_grant *g, const int64_t *fence)
 {
-	if (fence == NULL && g->options.again && g->runs == 0) /* G4 covers the work of a run */
+	bool rejoins = g->options.again && g->runs == 0; /* G4 covers the work of a run */
+	if (fence == NULL && (rejoins || g->kind->needs_token))
 		return PANDO_NEEDS_TOKEN;
 	return (fence != NULL ? grant_has_token(g, *fence) : pando_grant_held(g)) ? PANDO_OK
 										  : PANDO_NOT_HELD;

@@ -20,6 +20,7 @@ struct grant_kind {
 	/* Of what is more than one grant; else NULL. */
 	int (*check)(struct pando_grant *g, struct pando_multi *m);
 	bool (*has_token)(struct pando_grant *g, int64_t fence);
+	bool needs_token; /* it may be lost and held again between two calls, as with `again` */
 };
 
 struct pando_grant {
@@ -34,7 +35,7 @@ struct pando_grant {
 	unsigned times; /* taken, of a reentrant one */
 	bool only_now;
 	bool freed;
-	bool is_part;  /* of a pando_all_new, whose function its callback is */
+	bool is_part;  /* of a pando_all_new or a pando_shards_new, whose function its callback is */
 	bool starting; /* L5: within grant_ask, */
 	int failure;   /* where it has failed for this reason */
 	bool rejoins;  /* after the callback for a loss, unless that drops it */

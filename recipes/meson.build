@@ -1,7 +1,8 @@
 # libpando-recipes: locks, elections and the rest, on <pando/pando.h> alone.
 recipes_inc = include_directories('include')
 recipes_headers = []
-foreach name : ['barrier', 'cache', 'counter', 'grant', 'member', 'mutex', 'queue', 'recipe', 'service', 'settings']
+foreach name : ['barrier', 'cache', 'counter', 'grant', 'member', 'mutex', 'queue', 'recipe', 'service', 'settings',
+    'shards']
   recipes_headers += 'include/pando' / name + '.h'
 endforeach
 recipes_headers_files = files(recipes_headers)
@@ -13,7 +14,8 @@ recipes_simulated_sources = files(
   'barrier.c', 'barrier_single.c', 'barrier_tally.c', 'cache.c', 'cache_set.c', 'counter.c',
   'grant.c', 'grant_all.c', 'grant_callback.c',
   'grant_line.c', 'grant_look.c', 'grant_mixed.c', 'grant_release.c', 'grant_revoke.c',
-  'grant_semaphore.c', 'grant_write.c', 'member.c', 'observer.c', 'queue.c', 'queue_dirs.c', 'queue_scan.c',
+  'grant_semaphore.c', 'grant_shard.c', 'grant_write.c', 'member.c', 'observer.c', 'queue.c', 'queue_dirs.c',
+  'queue_scan.c', 'shards.c',
   'rc_base.c', 'rc_claim.c', 'rc_foreign.c', 'rc_life.c', 'rc_op.c', 'rc_path.c', 'rc_sweep.c', 'rc_turn.c',
   'rc_write.c', 'service.c', 'settings/settings.c', 'settings/settings_past.c',
   'settings/settings_protect.c', 'settings/settings_prune.c')

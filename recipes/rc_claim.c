@@ -312,7 +312,7 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 static void read_page(struct rc_claim *k, const char *after)
 {
 	const struct pando_page page = { .after = after,
-		.marks = rc_blocking_infixes_of(rc_place_of(rc_claim_name(k))),
+		.marks = k->marks ?: rc_blocking_infixes_of(rc_place_of(rc_claim_name(k))),
 		.limit = k->continued && k->room > 0 ? 0 : RC_AHEAD,
 		.flags = PANDO_PAGE_BY_SEQUENCE | PANDO_PAGE_REVERSE |
 			 (watches_nearest(k) ? PANDO_PAGE_WATCH_FIRST : 0) };
@@ -424,7 +424,7 @@ static bool can_be_universal(const struct rc_claim *k)
 static void made(struct rc_claim *k, const char *name)
 {
 	struct rc_place place = rc_place_of(name);
-	if (place.mark == RC_OTHER || strlen(name) >= NAME_MAX_BYTES) {
+	if ((place.mark == RC_OTHER && !place.is_worker) || strlen(name) >= NAME_MAX_BYTES) {
 		fail(k, PANDO_BAD_ANSWER);
 		return;
 	}

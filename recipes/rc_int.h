@@ -188,6 +188,7 @@ struct rc_claim {
 	struct rc_sweeps *sweeps; /* may be NULL */
 	const char *infix; /* of the name, before its number */
 	const char *universal_infix; /* instead, where the server has PANDO_TEMPLATES; may be NULL */
+	const char *const *marks;    /* of the places that it waits for; NULL: those that its name implies */
 	bool dir_stays;    /* a missing dir is created as persistent nodes */
 	bool shared;       /* only exclusive places before it matter */
 	const char *id;

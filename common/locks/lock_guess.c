@@ -78,7 +78,7 @@ size_t lock_semaphore_len(const char *gate)
 
 void lock_kinds_add(struct lock_kinds *kinds, struct rc_place place, int change)
 {
-	if (place.mark != RC_LEASE) /* which has no family */
+	if (place.mark != RC_LEASE && place.mark != RC_SHARD) /* which have no family */
 		kinds->count[place.family] += (size_t)change;
 }
 
@@ -107,7 +107,7 @@ bool lock_is_timed(const char *holder, bool has_recipe, bool has_session)
 		return false;
 	bool leads = rc_place_of(name).family == RC_LATCH ||
 		     strstr(name, RC_ELECTION_INFIX) != NULL;
-	return has_recipe && !leads && rc_slot_of(name) < 0;
+	return has_recipe && !leads && rc_slot_of(name) < 0 && rc_place_of(name).mark != RC_SHARD;
 }
 
 bool lock_child_is_unknown(const char *name)

@@ -53,9 +53,9 @@ void lock_kinds_add(struct lock_kinds *kinds, struct rc_place place, int change)
 /* For a path with contenders. `holder` is what lock_classify says of the first. */
 enum lock_guess lock_guess_of_queue(const struct lock_kinds *kinds, enum lock_guess holder);
 
-/* Whether a long hold or wait is a sign of trouble, given the first holder's node. It is not for leaders and slots, nor
- * for what may be a list of members, or data. `has_recipe`: lock_is_named_by_recipe is true of one of the contenders.
- * `has_session`: the first holder or the first waiter is ephemeral. */
+/* Whether a long hold or wait is a sign of trouble, given the first holder's node. It is not for leaders, slots and
+ * shards, nor for what may be a list of members, or data. `has_recipe`: lock_is_named_by_recipe is true of one of the
+ * contenders. `has_session`: the first holder or the first waiter is ephemeral. */
 bool lock_is_timed(const char *holder, bool has_recipe, bool has_session);
 bool lock_is_named_by_recipe(const char *contender);
 

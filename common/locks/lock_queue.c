@@ -16,6 +16,13 @@ enum lock_standing lock_holders_add(struct lock_holders *holders, struct rc_plac
 		return LOCK_BLOCKED;
 	if (next.trusts_seeming && holders->has_seeming_writer)
 		return LOCK_OVERTAKEN;
+	if (next.mark == RC_SHARD) {
+		uint8_t *byte = &holders->shards[next.shard / 8],
+			bit = (uint8_t)(1U << next.shard % 8);
+		if (*byte & bit)
+			return LOCK_OVERTAKEN;
+		*byte |= bit;
+	}
 	holders->has_seeming_writer |= next.seems_writer;
 	holders->count++;
 	return LOCK_HOLDS;
@@ -58,6 +65,11 @@ static int by_creation(const void *a, const void *b)
 	return (x->czxid > y->czxid) - (x->czxid < y->czxid);
 }
 
+static int by_shard(const void *a, const void *b)
+{
+	return ((const struct rc_place *)a)->shard - ((const struct rc_place *)b)->shard;
+}
+
 /* A semaphore's next contender has both a waiter's node and a lease that is not yet granted. Our recipes give both
  * nodes one UUID; Curator's have only the session in common. One that waits for a slot has no lease yet. */
 static bool is_next(const struct rc_place *lease, const struct rc_place *waiter)
@@ -84,7 +96,10 @@ size_t lock_arrange(struct rc_place *all, size_t *inout_count)
 	}
 	if (0 < children && children < end)
 		qsort(all, end, sizeof *all, by_creation);
-	return lock_count_holders(all, end);
+	size_t held = lock_count_holders(all, end);
+	if (all[0].mark == RC_SHARD)
+		qsort(all, held, sizeof *all, by_shard);
+	return held;
 }
 
 enum lock_step lock_next_step(struct lock_blockers blockers)

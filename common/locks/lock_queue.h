@@ -4,18 +4,20 @@
 #define PANDO_LOCK_QUEUE_H
 
 #include "common/locks/rc_places.h"
+#include "common/locks/shard_names.h"
 
 /* The holders that a walk from the front of a queue has passed. Start with all zeros. */
 struct lock_holders {
 	size_t count;
 	struct rc_place first;
 	bool has_seeming_writer;
+	uint8_t shards[SHARD_COUNT_MAX / 8]; /* a bit for each that is held */
 };
 
 enum lock_standing {
 	LOCK_HOLDS,
-	LOCK_OVERTAKEN, /* a reader that waits for another reader, while later ones may hold */
-	LOCK_BLOCKED    /* it waits, and so do all after it */
+	LOCK_OVERTAKEN, /* a reader or a shard's claim that waits for its like, while later ones may hold */
+	LOCK_BLOCKED /* it waits, and so do all after it */
 };
 /* Takes the next contender of the walk, and counts it if it holds. */
 enum lock_standing lock_holders_add(struct lock_holders *holders, struct rc_place next);
@@ -25,7 +27,8 @@ size_t lock_count_holders(struct rc_place *queue, size_t count);
 
 /* Orders all contenders at one path, and returns how many hold, at the front. They are its children, and a semaphore's
  * in RC_LEASES and RC_GATE; their names are relative to the path. If there are leases, all need their czxid and
- * session. A lease that is not yet granted is removed. Those at RC_KAZOO_GATE count as in RC_GATE. */
+ * session. A lease that is not yet granted is removed. Those at RC_KAZOO_GATE count as in RC_GATE. The holders of
+ * shards are in the order of those. */
 size_t lock_arrange(struct rc_place *all, size_t *inout_count);
 
 /* What a contender knows of those ahead of it that block it (rc_blocking_infixes). */

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/locks/shard_names.h"
+
 enum { DIGITS = 10 }; /* of a sequence number */
 
 /* A page of children takes a minus sign for the end of the infix. */
@@ -200,13 +202,19 @@ struct rc_place rc_place_of(const char *name)
 		place.seems_writer = has_infix(name, number, exclusive);
 		place.trusts_seeming = place.family == RC_KAZOO;
 	}
+	struct shard_name claim;
+	if (place.mark == RC_OTHER && shard_name_parse(name, &claim)) {
+		place.is_worker = claim.number == SHARD_WORKER;
+		place.mark = place.is_worker ? RC_OTHER : RC_SHARD;
+		place.shard = claim.number;
+	}
 	return place;
 }
 
 struct rc_place rc_contender_of(const char *name, int cversion)
 {
 	struct rc_place place = rc_place_of(name);
-	if (place.mark != RC_OTHER || number_of(name) == NULL)
+	if (place.mark != RC_OTHER || place.is_worker || number_of(name) == NULL)
 		return place;
 	/* The prefix may end in a digit too. */
 	place.number = strtoll(name + strlen(name) - DIGITS, NULL, 10);

@@ -7,7 +7,7 @@
 #include <string.h>
 
 /* What a node under a recipe's path stands for. Curator's and kazoo's names are known. */
-enum rc_mark { RC_OTHER, RC_EXCLUSIVE, RC_SHARED, RC_LEASE };
+enum rc_mark { RC_OTHER, RC_EXCLUSIVE, RC_SHARED, RC_LEASE, RC_SHARD };
 /* Kinds of name. Other clients wait only for contenders with their own kind or a universal name; we wait for all. */
 enum rc_family { RC_MUTEX, RC_LATCH, RC_READ_WRITE, RC_KAZOO, RC_UNIVERSAL, RC_NO_FAMILY };
 
@@ -78,6 +78,8 @@ struct rc_place {
 	size_t index;       /* for the caller, to find its own record after sorting */
 	bool foreign;       /* see rc_contender_of */
 	bool may_downgrade; /* Curator's write lock */
+	bool is_worker;     /* of shards; it contends for nothing */
+	int shard;          /* with RC_SHARD, which one it claims; see shard_names.h */
 	/* Of readers. kazoo takes a universal one for a writer, unless it has kazoo's infix. */
 	bool seems_writer, trusts_seeming;
 };

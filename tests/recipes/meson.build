@@ -4,7 +4,7 @@ recipes_programs = {
   'recipes_obvious': ['obvious.c', '../lib/c/relay.c'],
 }
 foreach name : ['candidate', 'cycle', 'line', 'member', 'mistakes', 'mutex', 'participant', 'refused', 'secrets',
-    'semaphore', 'trouble']
+    'semaphore', 'shard_workers', 'trouble']
   recipes_programs += {'recipes_' + name: [name + '.c']}
 endforeach
 foreach name, sources : recipes_programs

@@ -40,6 +40,7 @@ enum kind {
 	BARRIER,
 	QUEUE,
 	MEMBER,
+	SHARDS,
 	CACHE,
 	SERVICES,
 	SETTINGS,

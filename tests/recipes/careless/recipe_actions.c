@@ -6,6 +6,7 @@
 #include <pando/queue.h>
 #include <pando/service.h>
 #include <pando/settings.h>
+#include <pando/shards.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -315,6 +316,26 @@ CALL(pando_queue_put, QUEUE, WAITS | OFTEN, o->handle, "1", 1, (int)draw(3), dra
 ASYNC(pando_queue_put_async, QUEUE, o->handle, "1", 1, (int)draw(3), draw(2), on_reply)
 ASYNC(pando_queue_take_async, QUEUE, o->handle, draw(2) ? some_ms() : 0, on_item)
 FREE(pando_queue_free, QUEUE)
+
+/* --- shards */
+
+static void on_shard(const struct pando_shard *shard, enum pando_grant_event event, void *o)
+{
+	take_mutex_briefly();
+	(void)pando_shard_held(shard);
+	if (draw(8) < (event == PANDO_GRANT_ASKED ? 6 : 1)) {
+		pando_shard_release(shard);
+		REQUIRE(!pando_shard_held(shard));
+	}
+	called_back(o);
+}
+
+NEW(pando_shards_new, SHARDS, client, some_path("held/shards", 1), draw(8) ? 3 : (int)draw(3),
+	&(struct pando_shards_options){ on_shard, o, .acl = draw(2) ? open_acl : NULL })
+CALL(pando_shards_wait, SHARDS, WAITS, o->handle, some_ms())
+CALL(pando_shards_on_failure, SHARDS, WAITS, o->handle, on_failure, NULL)
+BOTH(pando_shards_leave, SHARDS, on_result, o->handle)
+FREE(pando_shards_free, SHARDS)
 
 /* --- members, caches and services */
 
