@@ -42,8 +42,11 @@ static bool had_to_wait_for(struct tenure t, const struct pando_change *change)
 		return false;
 	if (is_lease(t))
 		return gone->stat->ephemeral_owner == t.owner;
+	struct rc_place own = rc_place_of(t.node), other = rc_place_of(gone->path);
+	if (own.mark == RC_SHARD)
+		return other.mark == RC_SHARD && other.shard == own.shard;
 	return is_queued(gone->path, gone->stat->ephemeral_owner) &&
-	       (rc_place_of(t.node).mark != RC_SHARED || rc_place_of(gone->path).mark != RC_SHARED);
+	       (own.mark != RC_SHARED || other.mark != RC_SHARED);
 }
 
 void past_began_take(struct past_began *began, const struct pando_change *change)

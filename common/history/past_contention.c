@@ -210,7 +210,7 @@ static struct lock *lock_of(
 	lock->is_lock = true;
 	lock->is_key = node->is_consul;
 	lock->use.is_guess |= guess != LOCK_CERTAIN;
-	if (ret->place.mark != RC_LEASE)
+	if (ret->place.mark != RC_LEASE && ret->place.mark != RC_SHARD)
 		return lock;
 	lock->use.doubts |= PAST_NOT_REPLAYED;
 	return NULL;

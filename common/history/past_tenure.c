@@ -35,7 +35,7 @@ static struct rc_place place_of(const char *path) { return rc_place_of(strrchr(p
 bool past_is_contender(const char *path)
 {
 	enum rc_mark mark = place_of(path).mark;
-	return mark == RC_EXCLUSIVE || mark == RC_SHARED;
+	return mark == RC_EXCLUSIVE || mark == RC_SHARED || mark == RC_SHARD;
 }
 
 bool past_is_key_contender(const char *path, const struct pando_stat *stat)
@@ -229,7 +229,7 @@ static void grant(struct replay *r, const struct pando_change *cause)
 		enum lock_standing standing = lock_holders_add(&holders, c->place);
 		if (c->czxid > leased_zxid || standing == LOCK_BLOCKED)
 			break;
-		if (standing == LOCK_OVERTAKEN)
+		if (standing == LOCK_OVERTAKEN || (c->place.mark == RC_SHARD && c->tenure.held))
 			continue;
 		if (c->tenure.guess == NULL)
 			c->tenure.guess = lock_guess_text(lock_guess_of_queue(&r->kinds,

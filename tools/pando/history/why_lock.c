@@ -1,4 +1,5 @@
 /* why, for a lock or an election: who held it when, and how each tenure ended. */
+#include "common/locks/rc_places.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/history/cmd_history.h"
@@ -157,6 +158,8 @@ static void contender_json(
 	js_put_str(o, "node", t->path);
 	js_put_str(o, "state", past_tenure_state(t));
 	js_put_bool(o, "shared", t->shared);
+	if (rc_place_of(t->path).mark == RC_SHARD)
+		js_put_i64(o, "shard", rc_place_of(t->path).shard);
 	if (t->guess != NULL)
 		js_put_str(o, "guess", t->guess);
 	session_json(o, "session", lease == NULL ? t->session_id : 0);
@@ -212,10 +215,21 @@ static void show_contender(
 		change_show_client(o, t->joined);
 }
 
+/* False if the tenure is not of a shard. */
+static bool show_shard(struct out *o, const struct past_tenure *t)
+{
+	struct rc_place place = rc_place_of(t->path);
+	if (place.mark == RC_SHARD)
+		out_fmt(o, "%s shard %d", t->held ? "" : " for", place.shard);
+	return place.mark == RC_SHARD;
+}
+
 static void show_tenure(struct out *o, const struct past_tenure *t, const struct lease_name *lease)
 {
 	show_contender(o, t, lease);
-	out_str(o, !t->held ? " is waiting" : t->ended != NULL ? " held it" : " holds it");
+	out_str(o, !t->held ? " is waiting" : t->ended != NULL ? " held" : " holds");
+	if (!show_shard(o, t) && t->held)
+		out_str(o, " it");
 	out_str(o, t->shared ? " as a reader" : "");
 	if (t->acquired != NULL && t->ended != NULL) {
 		out_str(o, " for ");
@@ -243,7 +257,8 @@ static void show_giving_up(
 	struct out *o, const struct past_tenure *t, const struct lease_name *lease)
 {
 	show_contender(o, t, lease);
-	out_str(o, " gave up");
+	out_str(o, rc_place_of(t->path).mark == RC_SHARD ? " gave up waiting" : " gave up");
+	(void)show_shard(o, t);
 	if (t->joined != NULL) {
 		out_str(o, " after ");
 		past_put_duration(&o->buf, t->ended->time_ms - t->joined->time_ms);
@@ -298,7 +313,9 @@ void lock_history_show(struct app *a, const struct lock_history *lock, int64_t l
 		js_key(o, "tenures");
 		js_open(o, '[');
 	} else {
-		out_str(o, "\nAs a lock or an election:\n");
+		bool has_shards = lock->count > 0 &&
+				  rc_place_of(lock->tenures[0].path).mark == RC_SHARD;
+		out_str(o, has_shards ? "\nAs shards:\n" : "\nAs a lock or an election:\n");
 		if (skip > 0)
 			out_fmt(o, "(earlier tenures are left out; use -n to see more than %lld)\n",
 				(long long)limit);

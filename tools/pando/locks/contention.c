@@ -235,7 +235,8 @@ static bool explain_doubts(struct app *a, const struct survey *s, unsigned found
 	if (s->has_hidden || (found & PAST_HIDDEN))
 		app_warn(a, "nodes that you may not read are left out");
 	if (found & PAST_NOT_REPLAYED)
-		app_warn(a, "the history cannot tell who held a semaphore");
+		app_warn(a,
+			"the history cannot tell who held a semaphore, and shards are not ranked");
 	return s->is_cut_short || s->begins_in_fold || s->has_hidden || found != 0;
 }
 

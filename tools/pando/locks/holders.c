@@ -91,6 +91,7 @@ static void show_holder(
 	struct out *o = &a->out;
 	char since[32], name[100];
 	int slot = held ? pando_holder_slot(h) : -1;
+	const struct rc_place place = rc_place_of(h->node);
 	int64_t began_ms = held && at < TENURES_MAX ? tenure_began_ms(a, tenure_of(h)) : 0;
 	text_time(since, began_ms != 0 && !o->json ? began_ms : h->since, o->json);
 	if (o->json) {
@@ -104,6 +105,8 @@ static void show_holder(
 		lock_owner_json(o, h->session);
 		if (slot >= 0)
 			js_put_i64(o, "slot", slot);
+		if (place.mark == RC_SHARD)
+			js_put_i64(o, "shard", place.shard);
 		lock_guess_json(o, guess);
 		js_close(o, '}');
 		js_end(o);
@@ -116,6 +119,8 @@ static void show_holder(
 	out_name(o, h->id[0] != 0 ? contender_name(h->id) : name);
 	if (slot >= 0)
 		out_fmt(o, "  slot %d", slot);
+	if (place.mark == RC_SHARD)
+		out_fmt(o, "  shard %d", place.shard);
 	if (h->id[0] != 0)
 		lock_owner_show(o, h->session);
 	out_fmt(o, "  %s\n", h->node);
