@@ -9,7 +9,8 @@ plan_lib = static_library('pando_plan', 'pando/lib/plan/facts.c', 'pando/lib/pla
   'pando/lib/plan/survey.c', include_directories: root_inc, dependencies: rt_dep)
 plan_dep = declare_dependency(link_with: plan_lib, dependencies: rt_dep)
 job_core_lib = static_library('pando_job_core', 'pando/lib/job/core/job_holder.c', 'pando/lib/job/core/job_keeper.c',
-  'pando/lib/job/core/job_members.c', include_directories: root_inc, dependencies: rt_dep)
+  'pando/lib/job/core/job_members.c', 'pando/lib/job/core/job_restart.c',
+  include_directories: root_inc, dependencies: rt_dep)
 job_core_dep = declare_dependency(link_with: job_core_lib, dependencies: rt_dep)
 copy_plan_lib = static_library('pando_copy_plan', 'pando/lib/copy/copy_plan.c', include_directories: root_inc,
   dependencies: rt_dep)
@@ -130,6 +131,7 @@ pando_sources = files(
   'pando/lib/job/job_signals.c',
   'pando/lib/job/proc_tree.c',
   'pando/lib/job/run.c',
+  'pando/lib/job/side_job.c',
   'pando/lib/keyspace/key_holders.c',
   'pando/lib/keyspace/leases.c',
   'pando/lib/keyspace/ports.c',
@@ -178,6 +180,7 @@ pando_sources = files(
   'pando/locks/contention.c',
   'pando/locks/cmd_grant.c',
   'pando/locks/cmd_together.c',
+  'pando/locks/guard.c',
   'pando/locks/held_since.c',
   'pando/locks/hold.c',
   'pando/locks/holders.c',
@@ -187,6 +190,7 @@ pando_sources = files(
   'pando/locks/lock_view.c',
   'pando/locks/queue_work.c',
   'pando/locks/release.c',
+  'pando/locks/shards.c',
   'pando/main.c',
   'pando/setup/cmd_setup.c',
   'pando/setup/script_look.c',

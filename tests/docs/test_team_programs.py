@@ -27,8 +27,9 @@ class Team:
         unit = {name: values[name] for name in re.findall(r"(PANDO_\w+)=", pages.block(GUIDE, "[Service]"))}
         self.env = environment(**unit, PKG_CONFIG_PATH=str(BUILD / "meson-uninstalled"),
                                LD_LIBRARY_PATH=f"{BUILD}/libclient:{BUILD}/recipes")
-        (self.home / "report.c").write_text(pages.block(GUIDE, "usage: report"))
-        for source in self.home / "report.c", *pages.ROOT.glob("recipes/examples/*.c"):
+        for name in "report", "mailboxes":
+            (self.home / f"{name}.c").write_text(pages.block(GUIDE, "usage: " + name))
+        for source in *self.home.glob("*.c"), *pages.ROOT.glob("recipes/examples/*.c"):
             subprocess.run(["sh", "-c", 'cc -o "$0" "$1" $(pkg-config --cflags --libs libpando-recipes)', source.stem,
                             source], cwd=self.home, env=self.env, check=True)
 
@@ -66,6 +67,19 @@ def test_programs_work(t, d, team):
     with team.start("greeter") as greeter:
         greeter.wait_until(lambda: "Hello, world" in greeter.output.lines, "the greeting")
         d.until("pando service list /app/services | grep greeter")
+
+
+def test_mailboxes_are_shared_and_handed_over(t, team):
+    def polls(program, count):
+        program.wait_until(lambda: len({line.split()[1] for line in program.output.lines}) == count, f"{count} shards")
+
+    with team.start("mailboxes") as ann:
+        polls(ann, 64)
+        with team.start("mailboxes") as bob:
+            polls(bob, 32)
+            ann.process.terminate()
+            t.eq(ann.process.wait(PATIENCE), 0, "the status after SIGTERM")
+            polls(bob, 64)
 
 
 def test_failed_logins_are_explained(t, team):

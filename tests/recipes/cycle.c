@@ -7,6 +7,7 @@
 #include <pando/queue.h>
 #include <pando/service.h>
 #include <pando/settings.h>
+#include <pando/shards.h>
 
 #include <stdcountof.h>
 
@@ -32,6 +33,21 @@ static int semaphore(struct pando *c, const char *path)
 {
 	return pando_semaphore_resize(c, path, 2, PATIENCE)
 		       ?: hold(pando_semaphore_new(c, path, 0, NULL));
+}
+
+static void on_shard(const struct pando_shard *shard, enum pando_grant_event event, void *arg)
+{
+	if (event == PANDO_GRANT_ASKED)
+		pando_shard_release(shard);
+}
+
+static int shards(struct pando *c, const char *path)
+{
+	struct pando_shards *s =
+		pando_shards_new(c, path, 2, &(struct pando_shards_options){ .fn = on_shard });
+	int rc = pando_shards_wait(s, PATIENCE) ?: pando_shards_leave(s, PATIENCE);
+	pando_shards_free(s);
+	return rc;
 }
 
 static int barrier(struct pando *c, const char *path)
@@ -130,9 +146,10 @@ static const struct {
 	const char *name;
 	int (*run)(struct pando *c, const char *path);
 } recipes[] = { { "lock", lock }, { "leader", leader }, { "semaphore", semaphore },
-	{ "barrier", barrier }, { "double-barrier", double_barrier }, { "queue", queue },
-	{ "counter", counter }, { "many-adds", many_adds }, { "service", service },
-	{ "settings", settings }, { "many-changes", many_changes }, { "values", values } };
+	{ "shards", shards }, { "barrier", barrier }, { "double-barrier", double_barrier },
+	{ "queue", queue }, { "counter", counter }, { "many-adds", many_adds },
+	{ "service", service }, { "settings", settings }, { "many-changes", many_changes },
+	{ "values", values } };
 
 int main(int argc, char **argv)
 {

@@ -7,6 +7,7 @@
 #include <pando/queue.h>
 #include <pando/service.h>
 #include <pando/settings.h>
+#include <pando/shards.h>
 
 #include <stdcountof.h>
 
@@ -60,6 +61,24 @@ static int leader(struct pando *c, const char *path)
 static int semaphore(struct pando *c, const char *path)
 {
 	return hold(pando_semaphore_new(c, path, 2, &counted));
+}
+
+static void on_shard(const struct pando_shard *shard, enum pando_grant_event event, void *arg)
+{
+	if (event == PANDO_GRANT_TAKEN)
+		on_result(NULL, PANDO_OK, NULL);
+	else if (event == PANDO_GRANT_ASKED)
+		pando_shard_release(shard);
+}
+
+/* Stands by until it gets the only shard. */
+static int shards(struct pando *c, const char *path)
+{
+	struct pando_shards *s =
+		pando_shards_new(c, path, 1, &(struct pando_shards_options){ .fn = on_shard });
+	int rc = await(PANDO_OK) ?: pando_shards_leave(s, PATIENCE);
+	pando_shards_free(s);
+	return rc;
 }
 
 static int barrier(struct pando *c, const char *path)
@@ -135,8 +154,9 @@ static const struct {
 	const char *name;
 	int (*run)(struct pando *c, const char *path);
 } recipes[] = { { "lock", lock }, { "leader", leader }, { "semaphore", semaphore },
-	{ "barrier", barrier }, { "double-barrier", double_barrier }, { "queue", queue },
-	{ "counter", counter }, { "service", service }, { "settings", settings } };
+	{ "shards", shards }, { "barrier", barrier }, { "double-barrier", double_barrier },
+	{ "queue", queue }, { "counter", counter }, { "service", service },
+	{ "settings", settings } };
 
 int main(int argc, char **argv)
 {

@@ -216,7 +216,8 @@ def test_adders_back_off(t, server):
 
 def on_a_full_server(cell):
     """What adds only ephemeral nodes and containers may use the reserve."""
-    is_light = cell.recipe in ("lock", "leader", "service") or (cell.recipe, cell.form) == ("semaphore", in_the_shell)
+    is_light = cell.recipe in ("lock", "leader", "service", "shards")
+    is_light |= (cell.recipe, cell.form) == ("semaphore", in_the_shell)
     if cell.form is in_kazoo and is_light:  # its directories are persistent
         cell.top = "/made"
     cell.gives("OK" if is_light else STATUSES[10] if cell.form is in_the_shell else "SYSTEM_ERROR")

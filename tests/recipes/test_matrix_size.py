@@ -157,6 +157,7 @@ def test_recipe(t, server, recipe):
             name = f"{recipe} {form} among {size}: {requests} requests, {notifications} notifications"
             is_race = (recipe, form) in RACES
             most = REQUESTS_MAX * (3 if is_race else 1)
-            t.ok(not is_bounded or requests <= most and notifications <= NOTIFICATIONS_MAX, name)
+            changes = 2 * size if recipe == "shards" else 0  # each worker reads the group after a join or a departure
+            t.ok(not is_bounded or requests <= most + changes and notifications <= NOTIFICATIONS_MAX + changes, name)
             if form == "C" and control and not is_race:
                 t.ok(requests <= 3 * control + 5, f"{name}; kazoo takes {control}")

@@ -173,6 +173,7 @@ def others(_):
     yield Write("revoke /shop/dir", [], ordinary=False)
     for words in "lock PATH", "elect PATH", "semaphore PATH 2", "barrier join PATH 1", "service register PATH web 80":
         yield Write(words.replace("PATH", "/shop/run") + " -- true", ["/shop/run", "/shop/run.last-run"])
+    yield Write("shards /shop/run 1 -- sh -c kill${IFS}$PPID", ["/shop/run"])
     yield Write("quota set -n 5 /billing", ["/zookeeper/quota/billing"], {"/zookeeper/quota/billing": ""})
     yield Write("quota delete /shop/limited", ["/zookeeper/quota/shop"],
                 {"/zookeeper/quota/shop/limited/zookeeper_limits": None})

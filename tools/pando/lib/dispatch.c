@@ -44,7 +44,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 		a->doing = c->cmd->name;
 		a->began_ms = app_now();
 		a->connect_ms = connect_limit(c);
-		a->is_quiet = c->cmd->flags & CMD_HOLDS && call_has(c, 'q');
+		a->is_quiet = c->cmd->flags & CMD_HOLDS && call_has_named(c, "quiet");
 		a->has_reported_wait = false;
 		r = app_globals(a, c);
 		default_servers_resolve(a);

@@ -1,4 +1,4 @@
-/* lock, elect, semaphore: a program that runs only while something is had. */
+/* lock, elect, semaphore, shards: a program that runs only while something is had. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,6 +14,7 @@
 #include "tools/pando/locks/holders.h"
 #include "tools/pando/locks/limit_check.h"
 #include "tools/pando/locks/lock_view.h"
+#include "tools/pando/locks/shards.h"
 
 static struct pando_grant *make_lock(
 	struct app *a, const struct call *c, const struct pando_grant_options *options)
@@ -217,30 +218,24 @@ static int elect(struct app *a, const struct call *c)
 	return keyspace_of(&a->main, c->args[0]) != NULL ? listen_to_keys(a, c->args[0]) : listen(a, c);
 }
 
-#define HOLD_OPTS                                                                                  \
-	{ 'w', "wait", "TIME", "give up after this time; 0 means do not wait" },                   \
-		{ 'q', "quiet", NULL, "report neither that another client holds it, nor daemons" },  \
-		{ 'E', "skip-status", "N", "exit with N if another client holds it or has run the job (10)" }, \
-		{ 'v', "verbose", NULL, "report when waiting begins and ends" },                   \
-		{ OPT_GRACE, "grace", "TIME",                                                      \
-			"time from SIGTERM to SIGKILL when stopping the command (10s)" },          \
-		{ OPT_AGAIN, "again", NULL, "join again after the lock is lost or revoked" },      \
-		{ OPT_FORWARD, "forward", "SIGNAL[,...]",                                          \
-			"pass these signals to the command instead of stopping it" },              \
-		{ OPT_LOST_STATUS, "lost-status", "N", "exit with N if the lock was lost" },       \
-		{ OPT_CHECK, "check", "SCRIPT",                                                    \
-			"stop the command when this health check fails 3 times in a row" },        \
-		{ OPT_CHECK_INTERVAL, "check-interval", "TIME",                                    \
-			"time between health checks, and the timeout of each (10s)" },             \
-		{ OPT_CHECK_START, "check-start", "TIME",                                          \
-			"time for the command to start before failed checks count (1m)" },         \
-		{ OPT_WAIT_ALL, "wait-all", NULL,                                                  \
-			"wait for all descendants, also for daemons and after a failure" },           \
-		{ OPT_NO_WAIT_ALL, "no-wait-all", NULL,                                            \
-			"release when the command exits, and leave its descendants running" },     \
-	{                                                                                          \
-		OPT_ID, "id", "TEXT", "name shown by `holders` (host and process id)"              \
-	}
+#define JOB_OPTS \
+	{ OPT_GRACE, "grace", "TIME", "time from SIGTERM to SIGKILL when stopping the command (10s)" }, \
+	{ OPT_FORWARD, "forward", "SIGNAL[,...]", "pass these signals to the command instead of stopping it" }, \
+	{ OPT_CHECK, "check", "SCRIPT", "stop the command when this health check fails 3 times in a row" }, \
+	{ OPT_CHECK_INTERVAL, "check-interval", "TIME", "time between health checks, and the timeout of each (10s)" }, \
+	{ OPT_CHECK_START, "check-start", "TIME", "time for the command to start before failed checks count (1m)" }, \
+	{ OPT_ID, "id", "TEXT", "name shown by `holders` (host and process id)" }
+
+#define HOLD_OPTS \
+	{ 'w', "wait", "TIME", "give up after this time; 0 means do not wait" }, \
+	{ 'q', "quiet", NULL, "report neither that another client holds it, nor daemons" }, \
+	{ 'E', "skip-status", "N", "exit with N if another client holds it or has run the job (10)" }, \
+	{ 'v', "verbose", NULL, "report when waiting begins and ends" }, \
+	{ OPT_AGAIN, "again", NULL, "join again after the lock is lost or revoked" }, \
+	{ OPT_LOST_STATUS, "lost-status", "N", "exit with N if the lock was lost" }, \
+	{ OPT_WAIT_ALL, "wait-all", NULL, "wait for all descendants, also for daemons and after a failure" }, \
+	{ OPT_NO_WAIT_ALL, "no-wait-all", NULL, "release when the command exits, and leave its descendants running" }, \
+	JOB_OPTS
 
 #define KAZOO_HELP "keep the path for kazoo; on ZooKeeper, also use kazoo's node names"
 #define CURATOR_HELP "use Curator's own node names, for libraries that know no others"
@@ -258,6 +253,11 @@ static const struct opt lock_opts[] = {
 static const struct opt semaphore_opts[] = {
 	{ OPT_SLOT, "slot", NULL, "also take a number from 0 to N-1, and pass it as " SLOT_VARIABLE },
 	HOLD_OPTS,
+	{ 0 },
+};
+static const struct opt shards_opts[] = {
+	{ 'v', "verbose", NULL, "report when a job starts and stops" },
+	JOB_OPTS,
 	{ 0 },
 };
 static const struct opt locks_opts[] = {
@@ -290,6 +290,9 @@ static const struct cmd cmds[] = {
 	{ "semaphore", "PATH N -- COMMAND...", "run a command while holding one of N leases",
 		semaphore_opts, semaphore, CMD_HOLDS | CMD_WRITES,
 		.example = "pando semaphore /demo/pool 2 -- true" },
+	{ "shards", "PATH N -- COMMAND...", "run a command for each of this worker's share of N shards",
+		shards_opts, shards_run, CMD_HOLDS | CMD_WRITES,
+		.example = "pando shards /demo/shards 1 -- sh -c 'kill $PPID'" },
 	{ "locks", "[PATH]", "list the locks, elections and semaphores of all protocols", locks_opts,
 		census_run,
 		CMD_HERE | CMD_SUBTREE | CMD_READS,

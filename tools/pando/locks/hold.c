@@ -1,23 +1,20 @@
 #include "tools/pando/locks/hold.h"
 
-#include <stdcountof.h>
 #include <string.h>
-#include <strings.h>
 
 #include "common/locks/rc_places.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
+#include "tools/pando/lib/job/core/job_restart.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/locks/census.h"
+#include "tools/pando/locks/guard.h"
 #include "tools/pando/locks/held_since.h"
 #include "tools/pando/locks/last_run.h"
 #include "tools/pando/locks/release.h"
-
-enum { GRACE_MS = 10000, BACKOFF_MIN_MS = 1000, BACKOFF_MAX_MS = 30000, STABLE_MS = 60000 };
-enum { CHECK_INTERVAL_MS = 10000, CHECK_INTERVAL_MIN_MS = 100, CHECK_START_MS = 60000 };
 
 struct holding {
 	struct app *app;
@@ -59,46 +56,6 @@ static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
 
 /* ---- options ---- */
 
-static const struct {
-	const char *name;
-	int number;
-} forwardable[] = { { "HUP", SIGHUP }, { "QUIT", SIGQUIT }, { "USR1", SIGUSR1 },
-	{ "USR2", SIGUSR2 }, { "ALRM", SIGALRM }, { "WINCH", SIGWINCH } };
-enum { FORWARDABLE = countof(forwardable) };
-
-static bool add_signal(uint64_t *set, const char *name, size_t len)
-{
-	size_t prefix = strncasecmp(name, "SIG", 3) == 0 ? 3 : 0;
-	for (size_t i = 0; i < FORWARDABLE; i++)
-		if (prefix + strlen(forwardable[i].name) == len &&
-			strncasecmp(name + prefix, forwardable[i].name, len - prefix) == 0) {
-			*set |= JOB_BIT(forwardable[i].number);
-			return true;
-		}
-	return false;
-}
-
-static bool parse_signals(uint64_t *set, const char *list)
-{
-	while (list != NULL) {
-		size_t len = strcspn(list, ",");
-		if (!add_signal(set, list, len))
-			return false;
-		list = list[len] == ',' ? list + len + 1 : NULL;
-	}
-	return true;
-}
-
-/* False after a message. */
-static bool read_duration(const struct holding *h, int option, int64_t *ret_ms)
-{
-	const char *text = call_value(h->call, option);
-	if (text == NULL || duration_parse(text, 1000, ret_ms))
-		return true;
-	app_fail(h->app, USAGE, "%s: expected a duration such as 10s or 2m", text);
-	return false;
-}
-
 /* False after a message. */
 static bool read_status(const struct holding *h, int option, const char *name, int64_t *ret)
 {
@@ -107,26 +64,6 @@ static bool read_status(const struct holding *h, int option, const char *name, i
 		return true;
 	app_fail(h->app, USAGE, "%s %s: expected a number from 0 to 255", name, text);
 	return false;
-}
-
-static int read_health_options(struct holding *h)
-{
-	const struct call *c = h->call;
-	struct health_check_options *o = &h->guard.health;
-	*o = (struct health_check_options){ call_value(c, OPT_CHECK), CHECK_INTERVAL_MS,
-		CHECK_START_MS };
-	if (o->script == NULL && (call_has(c, OPT_CHECK_INTERVAL) || call_has(c, OPT_CHECK_START)))
-		return app_fail(
-			h->app, USAGE, "--check-interval and --check-start need --check SCRIPT");
-	if (o->script != NULL && *o->script == 0)
-		return app_fail(h->app, USAGE, "--check is empty; give it a shell command");
-	if (!read_duration(h, OPT_CHECK_INTERVAL, &o->interval_ms) ||
-		!read_duration(h, OPT_CHECK_START, &o->start_ms))
-		return USAGE;
-	if (o->interval_ms < CHECK_INTERVAL_MIN_MS)
-		return app_fail(h->app, USAGE, "--check-interval %s: expected at least %dms",
-			call_value(c, OPT_CHECK_INTERVAL), CHECK_INTERVAL_MIN_MS);
-	return OK;
 }
 
 static int read_once_option(struct holding *h)
@@ -139,38 +76,23 @@ static int read_once_option(struct holding *h)
 		.repeats = h->wait_ms != 0,
 		.quiet = call_has(h->call, 'q') };
 	last_run_fire(&h->last_run);
-	return read_duration(h, OPT_ONCE_WITHIN, &h->last_run.window_ms) ? OK : USAGE;
+	return guard_read_duration(h->app, h->call, OPT_ONCE_WITHIN, &h->last_run.window_ms)
+		       ? OK
+		       : USAGE;
 }
 
 static int read_options(struct holding *h, bool is_election)
 {
 	const struct call *c = h->call;
-	const char *signals = call_value(c, OPT_FORWARD);
-	if (c->rest_n == 0)
-		return app_fail(h->app, USAGE, "no command to run; add -- COMMAND");
-	if (!read_duration(h, 'w', &h->wait_ms) ||
-		!read_duration(h, OPT_GRACE, &h->guard.rules.grace_ms))
-		return USAGE;
-	if (!parse_signals(&h->guard.rules.forwarded, signals))
-		return app_fail(h->app, USAGE,
-			"--forward %s: expected a comma-separated list of HUP, QUIT, USR1, USR2, ALRM or WINCH",
-			signals);
-	if (!read_status(h, OPT_LOST_STATUS, "--lost-status", &h->lost_status) ||
+	if (guard_read_options(h->app, c, is_election, &h->guard) != OK ||
+		!guard_read_duration(h->app, c, 'w', &h->wait_ms) ||
+		!read_status(h, OPT_LOST_STATUS, "--lost-status", &h->lost_status) ||
 		!read_status(h, 'E', "--skip-status", &h->skip_status))
 		return USAGE;
-	if (call_has(c, OPT_WAIT_ALL) && call_has(c, OPT_NO_WAIT_ALL))
-		return app_fail(h->app, USAGE, "--wait-all and --no-wait-all cannot be combined");
-	h->guard.rules.rest = call_has(c, OPT_WAIT_ALL)      ? JOB_WAIT_ALWAYS
-			      : call_has(c, OPT_NO_WAIT_ALL) ? JOB_LEAVE
-							     : JOB_WAIT_AFTER_SUCCESS;
-	/* A service may be a daemon itself, and so may whatever --wait-all is to wait for. */
-	bool is_service = is_election || call_has(c, OPT_AGAIN) || call_has(c, OPT_CHECK) ||
-			  signals != NULL || call_has_named(c, "slot") || call_has(c, OPT_WAIT_ALL);
-	h->guard.rules.kind = is_service ? JOB_SERVICE : JOB_TASK;
 	h->guard.names_daemons = !call_has(c, 'q') && !call_has(c, OPT_NO_WAIT_ALL);
 	if (call_has_named(c, "kazoo") && call_has_named(c, "curator"))
 		return app_fail(h->app, USAGE, "--kazoo and --curator cannot be combined");
-	return read_health_options(h) ?: read_once_option(h);
+	return read_once_option(h);
 }
 
 /* ---- events ---- */
@@ -251,31 +173,26 @@ static void on_mixed(const char *name, void *arg)
 		t->path, name, rc_family_users(family), fits[family]);
 }
 
-/* The job has to be dead a safety margin before the session can expire. It gets SIGTERM its grace period earlier,
- * but at least half of the time that is left after a disconnect goes to reconnecting. */
 static int64_t job_time_left(void *arg)
 {
-	enum { MARGIN_MAX_MS = 1000 };
 	struct term *t = arg;
 	struct pando *client = t->app->main.client;
 	if (t->seen.expired)
 		return 0;
-	int64_t timeout_ms = pando_session_timeout(client), left_ms = pando_session_left(client);
-	int64_t margin_ms = least(timeout_ms / 16, MARGIN_MAX_MS);
+	int64_t left_ms = pando_session_left(client);
 	/* A planned reconnect that takes this long has met an outage. */
 	if (t->seen.is_planned && left_ms < t->seen.session_left_ms - t->seen.session_left_ms / 8)
 		report_disconnect(t);
-	/* The client notices a silent server when at most a third of the timeout is left. */
-	int64_t noticed_ms = t->seen.session_left_ms > 0 ? t->seen.session_left_ms : timeout_ms / 3;
-	int64_t grace_ms = noticed_ms / 2 > margin_ms ? noticed_ms / 2 - margin_ms : 0;
-	if (left_ms <= margin_ms + least(grace_ms, t->guard.rules.grace_ms)) {
+	struct guard_time time =
+		guard_time_left(client, t->seen.session_left_ms, t->guard.rules.grace_ms);
+	if (time.must_stop) {
 		report(t,
 			left_ms > 0
 				? "the session is about to expire; stopping the command before the lock can pass on"
 				: "lock lost; stopping the command");
 		t->seen.lost = t->guard.over = true;
 	}
-	return left_ms - margin_ms;
+	return time.left_ms;
 }
 
 /* ---- acquiring ---- */
@@ -285,7 +202,7 @@ static int back_off(struct holding *h, const char *why, int64_t limit_ms)
 {
 	job_warn(h->app, "%s; joining again in %lld s", why, (long long)h->backoff_ms / 1000);
 	int64_t until_ms = least(app_now() + h->backoff_ms, limit_ms);
-	h->backoff_ms = least(h->backoff_ms * 2, BACKOFF_MAX_MS);
+	h->backoff_ms = least(h->backoff_ms * 2, JOB_BACKOFF_MAX_MS);
 	int r = OK;
 	for (int64_t left_ms; r == OK && (left_ms = until_ms - app_now()) > 0;)
 		r = app_turn(h->app, (int)left_ms, -1);
@@ -422,8 +339,8 @@ static int run_command(struct holding *h, struct term *t)
 		report(t, "the command was killed, because the session was not renewed in time");
 	t->exited = true;
 	t->seen.lost = t->seen.lost || t->guard.overdue || !pando_grant_held(t->grant);
-	if (app_now() - began_ms >= STABLE_MS)
-		h->backoff_ms = BACKOFF_MIN_MS;
+	if (app_now() - began_ms >= JOB_STABLE_MS)
+		h->backoff_ms = JOB_BACKOFF_MIN_MS;
 	if (t->guard.unhealthy && !t->guard.interrupted)
 		r = FAILED;
 	if (h->once)
@@ -539,26 +456,18 @@ int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool
 		.wait_ms = -1,
 		.lost_status = -1,
 		.skip_status = REFUSED,
-		.guard = { .rules.grace_ms = GRACE_MS, .time_left = job_time_left },
 		.first_session = pando_session_id(a->main.client),
-		.backoff_ms = BACKOFF_MIN_MS };
+		.backoff_ms = JOB_BACKOFF_MIN_MS };
 	int r = read_options(&h, is_election) ?: run_check_proc(a);
 	if (r != OK)
 		return r;
-	/* A reload that goes to every instance must not end the standbys. */
-	const struct sigaction ignore = { .sa_handler = SIG_IGN };
-	struct sigaction previous[FORWARDABLE];
-	for (size_t i = 0; i < FORWARDABLE; i++) {
-		int sig = forwardable[i].number;
-		sigaction(
-			sig, h.guard.rules.forwarded & JOB_BIT(sig) ? &ignore : NULL, &previous[i]);
-	}
+	h.guard.time_left = job_time_left;
+	const struct guard_signals previous = guard_ignore_forwarded(&h.guard);
 	bool idle = a->idle;
 	a->idle = h.wait_ms != 0; /* from here on -w limits the wait, and not --timeout */
 	r = serve_terms(&h);
 	a->idle = idle;
-	for (size_t i = 0; i < FORWARDABLE; i++)
-		sigaction(forwardable[i].number, &previous[i], NULL);
+	guard_restore_signals(&previous);
 	if (r == INTERRUPTED && app_interrupted())
 		app_pass_interrupt_on();
 	return r;

@@ -63,28 +63,32 @@ static void set_name(const char *name, const char *command_line)
 	snprintf(title, title_size, "%s", command_line);
 }
 
-static void close_unless_needed(const struct job *job, int signal_fd, int fd)
-{
-	if (fd != STDERR_FILENO && fd != signal_fd && fd != job->lifeline && !job_signals_uses(fd))
-		close(fd);
-}
-
-/* A helper's copy of pando's socket, or of one of the job's pipes, would keep that open. */
-static void close_inherited(const struct job *job, int signal_fd)
+static void close_files(bool (*is_needed)(int fd, const int *kept), const int *kept)
 {
 	DIR *fds = opendir("/proc/self/fd");
 	if (fds == NULL) {
 		for (int fd = 0; fd < FD_SETSIZE; fd++)
-			close_unless_needed(job, signal_fd, fd);
+			if (!is_needed(fd, kept))
+				close(fd);
 		return;
 	}
 	for (const struct dirent *e; (e = readdir(fds)) != NULL;) {
 		int fd = (int)strtol(e->d_name, NULL, 10);
-		if (e->d_name[0] != '.' && fd != dirfd(fds))
-			close_unless_needed(job, signal_fd, fd);
+		if (e->d_name[0] != '.' && fd != dirfd(fds) && !is_needed(fd, kept))
+			close(fd);
 	}
 	closedir(fds);
 }
+
+/* A helper's copy of pando's socket, or of one of the job's pipes, would keep that open. */
+static bool is_helpers(int fd, const int *kept)
+{
+	return fd == STDERR_FILENO || fd == kept[0] || fd == kept[1] || job_signals_uses(fd);
+}
+
+static bool is_inherited(int fd, const int *) { return !(fcntl(fd, F_GETFD) & FD_CLOEXEC); }
+
+void job_close_own_files(void) { close_files(is_inherited, NULL); }
 
 /* Returns when every process that has this pipe has called it, or died. */
 static void pass_barrier(const int barrier[2])
@@ -132,7 +136,7 @@ _Noreturn static void become_helper(struct job *job, enum job_role role, const i
 		read_signals(signal_fd, &discarded);
 	}
 	pass_barrier(barrier);
-	close_inherited(job, signal_fd);
+	close_files(is_helpers, (int[]){ signal_fd, job->lifeline });
 	supervise(job, signal_fd);
 	_exit(0);
 }

@@ -19,6 +19,9 @@ int job_helpers_start(struct job *job, const struct job_command *command);
 /* In a child: executes the command, with the job's environment and the signal state that pando was started with. */
 _Noreturn void job_exec(const struct job *job, const struct job_command *command);
 
+/* In a child that lives on: closes the files that a command would not inherit, such as pando's socket. */
+void job_close_own_files(void);
+
 /* Ends and reaps the helpers, also after a failed start. What is left of the job runs on unsupervised. */
 void job_helpers_dismiss(struct job *job);
 

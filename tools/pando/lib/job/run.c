@@ -137,8 +137,9 @@ static int run_with(
 	r.guard = r.guard ?: &none;
 	out_flush(&a->out);
 	out_flush(&a->err);
-	struct job_shared *s =
-		mmap(NULL, sizeof *s, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct job_shared *s = r.guard->shared
+				       ?: mmap(NULL, sizeof *s, PROT_READ | PROT_WRITE,
+						  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (s == MAP_FAILED)
 		return cannot_start(a, argv[0], errno);
 	r.job = (struct job){ .app = a, .core = { .rules = r.guard->rules, .shared = s } };
@@ -151,7 +152,8 @@ static int run_with(
 	if (r.wake_fd >= 0)
 		job_signals_end();
 	job_done(&r.job);
-	munmap(s, sizeof *s);
+	if (r.guard->shared == NULL)
+		munmap(s, sizeof *s);
 	return r.login_refused ? NOT_ALLOWED : status;
 }
 

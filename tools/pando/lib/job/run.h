@@ -13,6 +13,8 @@ struct run_guard {
 	int64_t (*time_left)(void *arg);
 	void *arg;
 	struct health_check_options health;
+	/* Zeroed shared memory, for a caller that must see it too; or NULL. */
+	struct job_shared *shared;
 
 	/* Set by the caller's callbacks: */
 	bool over;      /* the job has to stop, */
