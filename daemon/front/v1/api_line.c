@@ -2,6 +2,9 @@
 
 #include <stdlib.h>
 
+#include "schema/runtime/rt_auto.h"
+#include "schema/runtime/rt_text.h"
+
 void line_done(struct line *line)
 {
 	free(line->places);
@@ -125,7 +128,11 @@ json_t *line_contender_json(
 	json_t *object = json_object();
 	os_json_set(object, "id", os_json_text(lock_contender_name(path, node->data)));
 	os_json_set(object, "fence", json_integer(node->stat.czxid));
-	os_json_set(object, "shared", json_boolean(mark != RC_EXCLUSIVE));
+	os_json_set(object, "shared", json_boolean(mark != RC_EXCLUSIVE && mark != RC_SHARD));
+	if (mark == RC_SHARD) {
+		AUTO(rt_freep) char *name = rt_text_of(path.p, path.len);
+		os_json_set(object, "shard", json_integer(rc_place_of(name).shard));
+	}
 	os_json_set(object, "session", api_json_session(node->stat.ephemeral_owner));
 	api_json_mark_leased(object, path, node->stat.ephemeral_owner);
 	os_json_set(object, "since", json_integer(node->stat.ctime));

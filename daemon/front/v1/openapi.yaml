@@ -1316,6 +1316,7 @@ components:
         id: {type: string}
         fence: {type: integer, description: The fencing token. It is larger for each later holder.}
         shared: {type: boolean, description: Whether it is a reader or has a semaphore's lease.}
+        shard: {type: integer, description: "The number of its shard, at a path of `pando shards`."}
         session: {$ref: "#/components/schemas/SessionId"}
         leased: {$ref: "#/components/schemas/Leased"}
         since: {type: integer, description: "When it joined the line, in milliseconds since 1970."}

@@ -38,6 +38,7 @@ export const holdsBadge = guess => badge(guess ? 'may hold' : 'holds', 'good');
 /** The table for a result of readLine. A key that is locked does not say since when. */
 export function lineTable({ path, holders, waiters, numWaiters, guess }) {
   const row = (contender, state) => [[state, contender.shared && badge('shared'),
+    contender.shard !== undefined && badge(`shard ${contender.shard}`),
     contender.ending && badge('ending', 'warn')],
     h('a.name', { href: treeHref(contender.node) }, nameText(contender.id)),
     contender.leased ? h('span.mono', contender.lease) : contender.unowned ? 'none' : sessionLink(contender.session),
