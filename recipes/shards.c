@@ -19,6 +19,8 @@ static_assert(PANDO_SHARDS_MAX == SHARD_COUNT_MAX);
 
 /* For each listing, so that the first of many workers that start together does not take everything. */
 enum { CLAIMS_AT_ONCE = 32 };
+/* After a release that nobody asked for, or a program that cannot use a shard would take it in a tight loop. */
+enum { RETAKE_MS = 250 };
 
 struct pando_shards {
 	struct rc_object object;
@@ -29,12 +31,14 @@ struct pando_shards {
 	struct shard_grant **shards; /* by number; NULL until it is first claimed */
 	struct rc_sweeps sweeps;
 	struct pando_timer *timer; /* S4 */
+	struct pando_timer *pause;
 	struct pando_watch *group_watch, *claims_watch;
 	struct shard_group group;
 	bool knows_group; /* no change of it is unread */
 	bool may_claim;   /* no older worker has another count */
 	bool has_listed;  /* the claims, and nothing has changed since */
 	bool must_probe;  /* S5 */
+	bool is_pausing;  /* it claims nothing, for RETAKE_MS */
 	bool is_leaving;
 	struct rc_op *departure; /* the call of pando_shards_leave that waits */
 	char *rival;             /* a node with another count */
@@ -57,6 +61,13 @@ static void on_change(void *arg)
 	struct pando_shards *s = arg;
 	s->has_listed = false;
 	schedule(s);
+}
+
+static void on_paused(struct pando *c, void *arg)
+{
+	struct pando_shards *s = arg;
+	s->is_pausing = false;
+	on_change(s);
 }
 
 static void on_sweep(struct rc_refs *owner)
@@ -142,7 +153,7 @@ static const char *explain(const struct pando_shards *s, int result, char *ret_t
 {
 	if (result == PANDO_BAD_VERSION)
 		(void)snprintf(ret_text, size,
-			"%.200s is in use with %d shards, not %d; to change the number, stop all of its "
+			"%.200s is in use with the count %d, not %d; to change the number, stop all of its "
 			"workers first",
 			s->object.path, s->other_count, s->count);
 	else if (result == PANDO_NODE_EXISTS)
@@ -246,7 +257,7 @@ static int lacking(const struct pando_shards *s, struct load load)
 static void on_claims(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct pando_shards *s = listed(arg, reply);
-	if (s == NULL || !is_active(s))
+	if (s == NULL || !is_active(s) || s->is_pausing)
 		return;
 	int numbers[CLAIMS_AT_ONCE], wanted = lacking(s, load_of(s));
 	int count = shard_pick(&s->group, reply->names, reply->names_count,
@@ -316,7 +327,7 @@ static void balance(struct pando *c, void *arg)
 	} else if (lacking(s, load) == 0) {
 		if (load.claimed == 0 && s->may_claim)
 			(void)rc_object_succeed(&s->object);
-	} else if (s->may_claim && !s->has_listed && load.under_way == 0 &&
+	} else if (s->may_claim && !s->has_listed && !s->is_pausing && load.under_way == 0 &&
 		   s->object.calls.waiting == s->object.calls.skip) { /* S3 */
 		s->has_listed = true;
 		sent(s, pando_children_async(
@@ -466,6 +477,7 @@ static void stop(struct rc_object *o)
 	if (s->departure != NULL)
 		rc_op_finish_soon(s->departure, PANDO_CLOSED);
 	pando_timer_free(s->timer);
+	pando_timer_free(s->pause);
 	pando_watch_free(s->group_watch);
 	pando_watch_free(s->claims_watch);
 }
@@ -505,6 +517,7 @@ struct pando_shards *pando_shards_new(
 	s->shards = calloc((size_t)count, sizeof(struct shard_grant *));
 	s->count = s->shards != NULL ? count : 0;
 	s->timer = pando_timer_new(c, balance, s);
+	s->pause = pando_timer_new(c, on_paused, s);
 	s->group_watch = pando_watch_new(c, on_group_event, s);
 	s->claims_watch = pando_watch_new(c, on_claims_event, s);
 	uint64_t tag = strtoull(uuid + RC_UUID_TEXT - 1 - SHARD_TAG_DIGITS, NULL, 16);
@@ -514,9 +527,9 @@ struct pando_shards *pando_shards_new(
 			(struct pando_grant_options){
 				on_member, .id = options->id, .acl = options->acl });
 	free(dir);
-	return rc_object_start(&s->object, s->shards != NULL && s->timer != NULL &&
-						   s->member != NULL && s->group_watch != NULL &&
-						   s->claims_watch != NULL);
+	return rc_object_start(&s->object,
+		s->shards != NULL && s->timer != NULL && s->pause != NULL && s->member != NULL &&
+			s->group_watch != NULL && s->claims_watch != NULL);
 }
 
 void pando_shards_free(struct pando_shards *s) { rc_object_free((struct rc_object *)s); }
@@ -540,6 +553,13 @@ int pando_shards_on_failure(struct pando_shards *s, pando_failure_fn *fn, void *
 	return s != NULL ? rc_object_on_failure(&s->object, fn, arg) : PANDO_INVALID;
 }
 
+int pando_shards_workers(const struct pando_shards *s)
+{
+	PANDO_GUARD(s != NULL ? s->object.client : NULL);
+	return s != NULL && guard.result == PANDO_OK && is_in(s->member, GRANT_HELD) ? s->group.size
+										     : 0;
+}
+
 bool pando_shard_held(const struct pando_shard *shard)
 {
 	/* In this order: tokens only rise, so the tenure that was held is this one. */
@@ -551,9 +571,15 @@ void pando_shard_release(const struct pando_shard *shard)
 {
 	struct pando_grant *g = shard != NULL ? shard->grant : NULL;
 	PANDO_GUARD(g != NULL ? g->client : NULL);
-	if (g != NULL && guard.result == PANDO_OK && g->phase == GRANT_HELD &&
-		g->fence == shard->fence)
-		grant_drop(g);
+	if (g == NULL || guard.result != PANDO_OK || g->phase != GRANT_HELD ||
+		g->fence != shard->fence)
+		return;
+	struct pando_shards *s = g->options.arg;
+	if (!((struct shard_grant *)g)->is_asked && !s->is_pausing) {
+		s->is_pausing = true;
+		pando_timer_start(s->pause, RETAKE_MS);
+	}
+	grant_drop(g);
 }
 
 static void begin_departure(struct rc_op *op)

@@ -3,8 +3,8 @@
  *	recipes_shard_workers HOSTS PATH COUNT SESSION_MS DRAIN_MS [LOG]
  *
  * It reads the lines "join WORKER" and "leave WORKER", and prints "MICROSECONDS WORKER WHAT SHARD FENCE". A worker
- * releases one shard every DRAIN_MS. With LOG, it keeps reporting that it works on its shards, and keeps trying to
- * create a fenced child of that node for each, even after their loss. */
+ * releases one shard every DRAIN_MS, or if that is -1, each as soon as it gets it. With LOG, it keeps reporting that it
+ * works on its shards, and keeps trying to create a fenced child of that node for each, even after their loss. */
 #include <pando/shards.h>
 
 #include "tests/lib/c/client_check.h"
@@ -89,6 +89,8 @@ static void on_shard(const struct pando_shard *shard, enum pando_grant_event eve
 	if (event == PANDO_GRANT_TAKEN) {
 		w->last[shard->number] = *shard;
 		print(w, now_us(), "taken", *shard);
+		if (drain_ms == -1)
+			release(w, shard->number);
 	} else if (event == PANDO_GRANT_LOST) {
 		w->is_asked[shard->number] = false;
 		print(w, now_us(), "lost", *shard);

@@ -72,6 +72,14 @@ def test_a_shard_stays_until_it_is_released(t, server):
             t.eq(old.process.wait(), 0, "its status")
 
 
+def test_a_shard_that_is_given_back_is_not_taken_in_a_tight_loop(t, server):
+    with Fleet(WORKERS, server.hosts, "/unwanted", 1, drain_ms=-1) as fleet:
+        fleet.order("join", 0)
+        until("three tenures", lambda: len(taken_since(fleet, 0)) >= 3)
+        first, _, third = taken_since(fleet, 0)[:3]
+        t.ok(third.us - first.us > 400000, "there is a pause after each")
+
+
 def test_another_count_waits_for_the_last_worker(t, server):
     with Fleet(WORKERS, server.hosts, "/count", 4) as old, Fleet(WORKERS, server.hosts, "/count", 6) as new:
         old.order("join", 0)

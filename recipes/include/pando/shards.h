@@ -58,13 +58,15 @@ struct pando_shards *pando_shards_new(
  * A worker that is refused logs a warning and leaves the group, so that the others take over its share. It keeps the
  * shards that it holds, and tries to join again with a backoff. */
 int pando_shards_wait(struct pando_shards *shards, int timeout_ms);
-/* Sets a callback for those refusals. With PANDO_BAD_VERSION, its path is a node that has the other count. */
+/* How many workers this one last saw in the group, itself included; 0 while it is no member. */
+int pando_shards_workers(const struct pando_shards *shards);
+/* Sets a callback for refusals. With PANDO_BAD_VERSION, its path is a node that has the other count. */
 int pando_shards_on_failure(struct pando_shards *shards, pando_failure_fn *fn, void *arg);
 
 /* Whether that tenure still lasts, as pando_grant_held tells of a lock. */
 bool pando_shard_held(const struct pando_shard *shard);
 /* Ends that tenure, if it still lasts. It waits for nothing, and causes no event. A shard that you release without
- * being asked is taken again, usually by the same worker. */
+ * being asked is taken again a quarter of a second later, usually by the same worker. */
 void pando_shard_release(const struct pando_shard *shard);
 
 /* Leaves the group for good, and then asks for each shard. It returns PANDO_OK when you have released them all and

@@ -333,6 +333,7 @@ static void on_shard(const struct pando_shard *shard, enum pando_grant_event eve
 NEW(pando_shards_new, SHARDS, client, some_path("held/shards", 1), draw(8) ? 3 : (int)draw(3),
 	&(struct pando_shards_options){ on_shard, o, .acl = draw(2) ? open_acl : NULL })
 CALL(pando_shards_wait, SHARDS, WAITS, o->handle, some_ms())
+CALL(pando_shards_workers, SHARDS, WAITS, o->handle)
 CALL(pando_shards_on_failure, SHARDS, WAITS, o->handle, on_failure, NULL)
 BOTH(pando_shards_leave, SHARDS, on_result, o->handle)
 FREE(pando_shards_free, SHARDS)
