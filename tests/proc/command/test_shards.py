@@ -10,6 +10,7 @@ import pytest
 
 import pandotest
 import proxy
+import web
 from command import PATIENCE, TOOL, Tool, environment, expect, pando
 from jobs import alive, children, default_signals, descendants, parent, until
 from variants import Variant
@@ -26,7 +27,9 @@ SERVICE = REPORT + "exec sleep 10000"
 
 @pytest.fixture(scope="module")
 def server(t):
-    with t.server({"tickTime": 200, "maxSessionTimeout": 600000}) as server:
+    http = web.Port()
+    with t.server({"tickTime": 200, "maxSessionTimeout": 600000, "httpAddress": http.address}) as server:
+        server.http = http
         yield server
 
 
@@ -104,28 +107,41 @@ def test_the_node_fences_its_tenure_and_revoke_restarts_one_job(t, server, start
     t.eq(ann.jobs()[1], first[1], "the other job")
     tool.fails(3, "no such node", "multi", data=f"check {node}\n".encode())
     if not t.real:
+        line = server.http.get("/v1/locks/fence").json
+        t.eq([(one["shard"], one["shared"]) for one in line["holders"]], [(0, False), (1, False)], "over HTTP")
         expect(t, pando(server, "why", "/fence"), 0, "As shards", "held shard 0 for", "holds shard 0", "holds shard 1")
 
 
 def test_refusals(t, server, start):
     tool = Tool(t, server)
     start("/taken", 2).runs(2)
-    tool.fails(1, "in use with 2 shards, not 3; to change the number, stop all", "shards", "/taken", "3", "--", "true")
+    tool.fails(1, "in use with N = 2, not 3; to change the number, stop all", "shards", "/taken", "3", "--", "true")
     for words in ["semaphore", "/pool", "2"], ["lock", "/lock"]:
         expect(t, pando(server, *words, "--", TOOL, "shards", words[1], "2", "--", "true"), 1, "a lock or a semaphore")
     expect(t, pando(server, "lock", "-w", "0", "/taken", "--", "true"), 10)
     for count in "0", "4097", "two":
         tool.fails(2, "from 1 to 4096", "shards", "/any", count, "--", "true")
+    tool.fails(127, "No such file", "shards", "/any", "2", "--", "/no/such/program")
     tool.fails(2, "add -- COMMAND", "shards", "/any", "2")
     tool.fails(2, "invalid path", "shards", "/", "2", "--", "true")
 
 
 def test_a_worker_whose_jobs_keep_failing_leaves(t, start):
     broken = start("/broken", 2, "exit 3")
-    t.ok(broken.says("has exited with status 3; starting it again in 1 s"), "a first failure")
+    until("the third failures", lambda: sum("again in 4 s" in line for line in broken.output.lines) == 2)
+    t.eq([line for line in broken.output.lines if "keep exiting" in line], [], "it stays while it is alone")
     healthy = start("/broken", 2)
-    t.ok(broken.says("the jobs keep failing"), "it leaves")
+    t.ok(broken.says("the jobs keep exiting"), "it leaves")
     healthy.runs(2)
+
+
+def test_a_job_that_signals_its_group_stops_only_itself(t, start):
+    script = "trap 'trap - TERM; kill 0' TERM; " + REPORT + "sleep 10000 & wait"
+    ann = start("/group", 4, script)
+    first = ann.runs(4)
+    start("/group", 4).runs(2)
+    t.ok(ann.runs(2).items() <= first.items(), "the jobs that stay")
+    t.eq(ann.end(signal.SIGHUP), 128 + signal.SIGHUP, "only SIGTERM gives the status 0")
 
 
 def test_one_bad_shard_does_not_drive_its_worker_out(t, start):
@@ -134,7 +150,7 @@ def test_one_bad_shard_does_not_drive_its_worker_out(t, start):
     t.ok(ann.says("shard 0 has exited with status 3; starting it again in 4 s"), "the third failure")
     t.eq(ann.end(signal.SIGTERM), 0, "its status")
     t.eq((len(ann.starts()), list(first)), (1, [1]), "the other job was started once")
-    t.eq([line for line in ann.output.lines if "keep failing" in line], [], "it has not left")
+    t.eq([line for line in ann.output.lines if "keep exiting" in line], [], "it has not left")
 
 
 def test_a_health_check_restarts_its_own_job(t, start):
@@ -193,3 +209,4 @@ def test_a_worker_comes_back_after_an_expiry(t, server, start):
     until("the expiry", lambda: not children(server, "/back/workers"))
     ann.process.send_signal(signal.SIGCONT)
     t.ok(not {*first.values()} & {*ann.runs(2).values()}, "the jobs are new")
+    t.ok(any("shard 0 was" in line for line in ann.output.lines), "it says what became of the old ones")

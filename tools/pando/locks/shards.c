@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 
 #include "common/locks/rc_places.h"
+#include "common/locks/shard_names.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
@@ -36,7 +37,7 @@ struct worker {
 	struct pando_shards *shards; /* NULL during a pause */
 	struct slot *slots;
 	_Atomic uint64_t signals;
-	int64_t first_session;
+	int64_t first_session, first_job_fence;
 	int64_t session_left_ms; /* what was left of the session at the disconnect; 0 while connected */
 	bool is_planned;         /* that disconnect */
 	int64_t join_at_ms, pause_ms;
@@ -55,7 +56,7 @@ static void leave(struct worker *w)
 	w->is_leaving = true;
 }
 
-/* The jobs are stopped by a signal, since the whole process group may have had one. */
+/* The jobs are stopped by a signal, since a service manager may have sent one to each process. */
 static void end(struct worker *w, int status)
 {
 	if (w->is_ending)
@@ -119,12 +120,13 @@ static void on_failure(int result, const char *node, void *arg)
 	}
 	if (result == PANDO_BAD_VERSION)
 		(void)snprintf(why, sizeof why,
-			"%s is in use with %d shards, not %d; to change the number, stop all of its workers "
-			"first, which `holders %s` lists",
+			"%s is in use with N = %d, not %d; to change the number, stop all of its workers "
+			"first, which `ephemerals %s/" SHARD_WORKERS "` lists",
 			w->path, rc_limit_of(strrchr(node, '/') + 1), w->count, w->path);
 	else if (result == PANDO_NODE_EXISTS)
 		(void)snprintf(why, sizeof why,
-			"%s belongs to a lock or a semaphore; give the shards a path of their own",
+			"%s belongs to a lock or a semaphore; give the shards a path of their own, or "
+			"delete this one if that is no longer used",
 			w->path);
 	else
 		text_of_result(a, result, w->path, why, sizeof why);
@@ -180,11 +182,11 @@ static void count_failure(struct worker *w, struct slot *slot, const char *what,
 		pause_ms = job_restart_failed(&slot->restart, is_unhealthy, now_ms);
 	job_warn(w->app, "%s: the job of shard %d %s; starting it again in %lld s", w->path,
 		slot->shard.number, what, (long long)pause_ms / 1000);
-	if (w->is_leaving || !keeps_failing(w, now_ms))
+	if (w->is_leaving || pando_shards_workers(w->shards) < 2 || !keeps_failing(w, now_ms))
 		return;
 	w->pause_ms = job_restart_absence_ms(w->pause_ms, now_ms - w->join_at_ms);
 	job_warn(w->app,
-		"%s: the jobs keep failing; leaving the shards to other workers, and joining again in %lld s",
+		"%s: the jobs keep exiting; leaving the shards to other workers, and joining again in %lld s",
 		w->path, (long long)w->pause_ms / 1000);
 	leave(w);
 }
@@ -192,8 +194,13 @@ static void count_failure(struct worker *w, struct slot *slot, const char *what,
 static void finish_job(struct worker *w, struct slot *slot, struct side_job_end how)
 {
 	slot->job = NULL;
-	if (how.ends_pando)
-		end(w, OK);
+	/* Later on, an upgrade may just be replacing the program. */
+	if (how.exec_failed && slot->job_fence == w->first_job_fence)
+		end(w, how.status);
+	if (how.was_overdue)
+		job_warn(w->app,
+			"%s: the job of shard %d was killed, because the session could not be renewed in time",
+			w->path, slot->shard.number);
 	if (how.was_stopped || w->is_ending) {
 		slot->restart = (struct job_restart){};
 		if (call_has(w->call, 'v'))
@@ -222,6 +229,7 @@ static void start_job(struct worker *w, struct slot *slot, int64_t deadline_ms)
 		job_note(w->app, "%s: starting the job of shard %d", w->path, shard->number);
 	job_restart_began(&slot->restart, job_now());
 	slot->job_fence = shard->fence;
+	w->first_job_fence = w->first_job_fence ?: shard->fence;
 	slot->has_expired = false;
 	slot->job = side_job_start(w->app, name, &command, &w->guard, deadline_ms);
 	if (slot->job == NULL) {
@@ -255,7 +263,7 @@ static void take_signals(struct worker *w)
 		w->is_interrupted |= sig == SIGINT;
 		if (sig != SIGINT)
 			app_request_stop(sig);
-		end(w, OK);
+		end(w, sig == SIGTERM ? OK : 128 + sig);
 	}
 }
 

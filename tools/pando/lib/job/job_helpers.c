@@ -150,6 +150,7 @@ _Noreturn void job_exec(const struct job *job, const struct job_command *command
 	job_signals_reset();
 	execvp(command->argv[0], command->argv);
 	int error = errno;
+	job->core.shared->exec_failed = true;
 	dprintf(STDERR_FILENO, "pando: %s: %s\n", command->argv[0], strerror(error));
 	_exit(error == ENOENT ? 127 : 126);
 }

@@ -49,7 +49,8 @@ _Noreturn static void supervise(
 			run_program(a, command->argv, command->env, command->env_count, &s->guard);
 	end.is_unhealthy = s->guard.unhealthy;
 	end.was_stopped = s->guard.overdue || (s->job->over && !end.is_unhealthy);
-	end.ends_pando = app_told_to_end() || s->guard.interrupted;
+	end.was_overdue = s->guard.overdue && !s->job->over;
+	end.exec_failed = s->job->shared.exec_failed;
 	s->job->end = end;
 	app_report(a);
 	_exit(0);
@@ -74,6 +75,7 @@ struct side_job *side_job_start(struct app *a, const char *name, const struct jo
 		prctl(PR_SET_PDEATHSIG, (unsigned long)SIGTERM);
 		if (getppid() != parent)
 			_exit(0);
+		setpgid(0, 0);
 		a->doing = name;
 		supervise(a, &(struct supervision){ job, *guard }, command);
 	}

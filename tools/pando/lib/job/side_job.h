@@ -3,7 +3,9 @@
  * A process can supervise only one job: it takes all its descendants for that job's (J1 in core/job_core.h). So each
  * job gets a child of pando, which has no connection and plays pando's part for it. pando publishes the deadline, which
  * the child passes on (J3). If pando hangs or is suspended, the deadline stops moving. If it dies, the child stops the
- * job. If the child is killed, its helpers stop the job, and pando adopts them and waits. */
+ * job. If the child is killed, its helpers stop the job, and pando adopts them and waits.
+ *
+ * Each child leads a process group, so that a script's `kill 0` reaches only its own job. */
 #ifndef PANDO_SIDE_JOB_H
 #define PANDO_SIDE_JOB_H
 
@@ -15,7 +17,8 @@ struct side_job_end {
 	int status;
 	bool is_unhealthy; /* its health check has stopped it */
 	bool was_stopped;  /* by an order or by the deadline, and not by a fault of its own */
-	bool ends_pando;   /* its supervisor got a signal that asks pando to end */
+	bool was_overdue;  /* by the deadline alone */
+	bool exec_failed;
 };
 
 /* Call it after job_signals_begin. `name` begins the job's messages, and the deadline is on job_now's clock. It makes
@@ -26,7 +29,7 @@ struct side_job *side_job_start(struct app *a, const char *name, const struct jo
 void side_job_set_deadline(struct side_job *job, int64_t deadline_ms);
 /* `passed_on`: the next holder may be running already. */
 void side_job_stop(struct side_job *job, bool passed_on);
-/* Passes on a signal that pando has got. If the whole process group has had it, the job does not get it twice. */
+/* Passes on a signal that pando has got. */
 void side_job_signal(struct side_job *job, int sig);
 
 /* Takes a result of wait(2), for any child of pando. */

@@ -86,7 +86,7 @@ struct job_shared {
 	_Atomic pid_t pid[JOB_COMMAND + 1]; /* 0 once it has exited */
 	atomic_int start_error;             /* an errno */
 	atomic_int status;                  /* the command's, or 128 + N after signal N */
-	atomic_bool command_killed, helper_killed;
+	atomic_bool command_killed, helper_killed, exec_failed;
 	atomic_bool empty; /* J2 */
 
 	/* Orders for the keeper: */
