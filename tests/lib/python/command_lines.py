@@ -13,7 +13,7 @@ pando delete /app/b; pando undo -y /app/b; pando acl set /app/b world:anyone:cdr
 pando history /app; pando history status; pando why /app/a; pando log /app/a; pando diff --from $START /app
 pando watch -n 1 --from $START /app/a; pando restore -f --at $START /app/b
 pando lock /app/l -- pando holders /app/l; pando elect /app/e -- pando locks /app; pando semaphore /app/s 2 -- true
-pando shards /app/h 1 -- sh -c 'kill $PPID'
+pando shards /app/h 1 -- sh -c 'kill $(ps -o ppid= $(ps -o pgid= $$))'
 pando create -p -e -s /app/r/lock- -- sh -c 'pando revoke --timeout 5s /app/r 2>&1 | grep "not been released"'
 pando barrier set /app/g; pando barrier lift /app/g; pando barrier wait /app/g; pando barrier join /app/j 1 -- true
 pando queue put /app/q one; pando queue take /app/q

@@ -11,13 +11,15 @@ from command import PATIENCE
 logging.getLogger("kazoo").setLevel(logging.ERROR)
 
 REQUESTS_MAX = 60  # for one cycle, with its session and login
+# A script of one word for a shard's job. Its worker is the parent of its process group's leader.
+END_WORKER = "kill $(ps -oppid= $(ps -opgid= $$))".replace(" ", "${IFS}")
 IN_C = ("lock", "leader", "semaphore", "shards", "barrier", "double-barrier", "queue", "counter", "service",
         "settings")
 IN_THE_SHELL = {
     "lock": ["lock % -- true"],
     "leader": ["elect % -- true"],
     "semaphore": ["semaphore % 2 -- true"],
-    "shards": ["shards % 1 -- sh -c kill${IFS}$PPID"],  # one word, which ends the worker
+    "shards": ["shards % 1 -- sh -c " + END_WORKER],
     "barrier": ["barrier set %", "barrier lift %", "barrier wait %"],
     "double-barrier": ["barrier join % 1"],
     "queue": ["queue put % job", "queue take % -- true"],

@@ -26,6 +26,7 @@ import command_table
 import roles
 from awkward_tree import CONTENDERS, OLDEST_LEVEL, PASSWORD, World, differences, leaks, within
 from command import expect, pando
+from cycles import END_WORKER
 from variants import Variant
 
 OPTIONS = {
@@ -53,6 +54,7 @@ class Write:
     op: dict = None  # as an operation of /v1/txn; it is then also tried in a multi
     http: tuple = None  # a method, a target and a body
     is_global: bool = False  # it changes the server's own nodes, as the super user
+    needs_signal: bool = False  # to end, which also ends a script
     level: int = OLDEST_LEVEL  # the feature version that such a write needs
 
 
@@ -173,7 +175,7 @@ def others(_):
     yield Write("revoke /shop/dir", [], ordinary=False)
     for words in "lock PATH", "elect PATH", "semaphore PATH 2", "barrier join PATH 1", "service register PATH web 80":
         yield Write(words.replace("PATH", "/shop/run") + " -- true", ["/shop/run", "/shop/run.last-run"])
-    yield Write("shards /shop/run 1 -- sh -c kill${IFS}$PPID", ["/shop/run"])
+    yield Write("shards /shop/run 1 -- sh -c " + END_WORKER, ["/shop/run"], needs_signal=True)
     yield Write("quota set -n 5 /billing", ["/zookeeper/quota/billing"], {"/zookeeper/quota/billing": ""})
     yield Write("quota delete /shop/limited", ["/zookeeper/quota/shop"],
                 {"/zookeeper/quota/shop/limited/zookeeper_limits": None})
@@ -266,6 +268,8 @@ def txn_if(world, write, line):
 
 
 def interfaces_of(write):
+    if write.needs_signal:
+        return [command]
     return [command, script, *[http] * bool(write.http), *[multi, multi_if, txn, txn_if] * bool(write.op)]
 
 
