@@ -128,7 +128,8 @@ def test_expires_after_its_timeout(t, server):
         expect(t, end(server, client), 0)
         pandotest.wait_until(lambda: not attaches(server, client) and not exists(server, "/expires"), "the expiry",
                              PATIENCE, 0.1)
-    expect(t, pando(server, "why", "/expires"), 0, "terminated, and expired after its timeout")
+    expect(t, pando(server, "why", "/expires"), 0, "terminated by the super user",
+           "and expired after its timeout")
     t.eq([(one["event"], one["cause"]) for one in events(t, server, client)][1:],
          [("session-terminated", "session-terminated"), ("session-ended", "session-terminated")], "its history")
     audit_lines(server, operation="delete", znode="/expires", cause="session_terminated")
