@@ -144,13 +144,3 @@ const char *lock_guess_text(enum lock_guess guess)
 	};
 	return texts[guess];
 }
-
-struct rt_slice lock_contender_name(struct rt_slice path, struct rt_slice data)
-{
-	bool is_quoted = data.len >= 3 && memcmp(data.p, "b'", 2) == 0 &&
-			 data.p[data.len - 1] == '\'';
-	if (is_quoted &&
-		memmem(path.p, path.len, RC_KAZOO_GATE "/", strlen(RC_KAZOO_GATE "/")) != NULL)
-		return rt_slice_of(data.p + 2, data.len - 3);
-	return data.p != NULL ? data : rt_slice_str("");
-}

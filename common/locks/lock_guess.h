@@ -6,7 +6,6 @@
 #define PANDO_LOCK_GUESS_H
 
 #include "common/locks/rc_places.h"
-#include "schema/runtime/rt_codec.h"
 
 enum lock_guess {
 	LOCK_CERTAIN,
@@ -39,9 +38,6 @@ bool lock_needs_gate(const char *path);
  * second is the semaphore whose waiters would queue at this path, or 0. */
 size_t lock_path_len(const char *contender);
 size_t lock_semaphore_len(const char *gate);
-
-/* What a contender calls itself: its data, except that kazoo puts b'...' around the name of a semaphore's waiter. */
-struct rt_slice lock_contender_name(struct rt_slice path, struct rt_slice data);
 
 /* How many contenders have each kind of name. Start with all zeros. */
 struct lock_kinds {

@@ -122,11 +122,22 @@ struct rt_slice line_path(const struct call *call, const char *name, struct rt_b
 	return rt_slice_of(out->p, out->len);
 }
 
+/* Its data, except that kazoo puts b'...' around the name of a semaphore's waiter. */
+static struct rt_slice contender_name(struct rt_slice path, struct rt_slice data)
+{
+	bool is_quoted = data.len >= 3 && memcmp(data.p, "b'", 2) == 0 &&
+			 data.p[data.len - 1] == '\'';
+	if (is_quoted &&
+		memmem(path.p, path.len, RC_KAZOO_GATE "/", strlen(RC_KAZOO_GATE "/")) != NULL)
+		return rt_slice_of(data.p + 2, data.len - 3);
+	return data.p != NULL ? data : rt_slice_str("");
+}
+
 json_t *line_contender_json(
 	struct rt_slice path, enum rc_mark mark, const struct wire_get_data_response *node)
 {
 	json_t *object = json_object();
-	os_json_set(object, "id", os_json_text(lock_contender_name(path, node->data)));
+	os_json_set(object, "id", os_json_text(contender_name(path, node->data)));
 	os_json_set(object, "fence", json_integer(node->stat.czxid));
 	os_json_set(object, "shared", json_boolean(mark != RC_EXCLUSIVE && mark != RC_SHARD));
 	if (mark == RC_SHARD) {
