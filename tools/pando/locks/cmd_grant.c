@@ -292,7 +292,8 @@ static const struct cmd cmds[] = {
 		.example = "pando semaphore /demo/pool 2 -- true" },
 	{ "shards", "PATH N -- COMMAND...", "run a command for each of this worker's share of N shards",
 		shards_opts, shards_run, CMD_HOLDS | CMD_WRITES,
-		.example = "pando shards /demo/shards 1 -- sh -c 'kill $PPID'" },
+		.example = "pando shards /demo/shards 1 -- "
+			   "sh -c 'kill $(ps -o ppid= $(cut -d\" \" -f5 /proc/self/stat))'" },
 	{ "locks", "[PATH]", "list the locks, elections and semaphores of all protocols", locks_opts,
 		census_run,
 		CMD_HERE | CMD_SUBTREE | CMD_READS,
