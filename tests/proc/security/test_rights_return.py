@@ -114,7 +114,7 @@ def test_a_withheld_deletion_arrives(t, end):
                 s.root.must("delete", "/shop/lock")
             case "node created":
                 s.root.must("create", "/shop/lock/first")
-        t.eq(c.take_events(), [(DELETED, "/shop/lock/first")], "afterwards")
+        t.eq(c.wait_event(PATIENCE), (DELETED, "/shop/lock/first"), "afterwards")
 
 
 def test_only_a_change_of_the_right_is_reported(t):
