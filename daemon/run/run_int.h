@@ -241,6 +241,8 @@ void run_tls_watch(struct run_tls *tls, struct audit_recorder audit);
 void run_tls_reload(struct run_tls *tls);
 /* After everything that uses the contexts. */
 void run_tls_close(struct run_tls *tls);
+/* Only stops the thread that run_tls_watch may have started, which reads the configuration. */
+void run_tls_unwatch(struct run_tls *tls);
 
 /* ---- run_relay.c ---- */
 

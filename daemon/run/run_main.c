@@ -361,6 +361,7 @@ static int run_server(struct run_conf *conf, char **argv)
 	read_setup_revision(&run);
 	if (serve(&run, &err) != 0) {
 		http_thread_stop(&run);
+		run_tls_unwatch(&run.tls);
 		audit_thread_stop(run.audit);
 		sandbox_explain(&err);
 		say(run.stopped_early ? RUN_CONF_INFO : RUN_CONF_ERROR, "%s", err.text);

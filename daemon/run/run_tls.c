@@ -81,14 +81,20 @@ void run_tls_reload(struct run_tls *tls)
 	mail_poke(&tls->mail);
 }
 
+void run_tls_unwatch(struct run_tls *tls)
+{
+	if (!tls->watching)
+		return;
+	atomic_store(&tls->stopping, true);
+	mail_poke(&tls->mail);
+	pthread_join(tls->thread, NULL);
+	mail_done(&tls->mail);
+	tls->watching = false;
+}
+
 void run_tls_close(struct run_tls *tls)
 {
-	if (tls->watching) {
-		atomic_store(&tls->stopping, true);
-		mail_poke(&tls->mail);
-		pthread_join(tls->thread, NULL);
-		mail_done(&tls->mail);
-	}
+	run_tls_unwatch(tls);
 	tls_context_free(tls->clients);
 	tls_context_free(tls->peers);
 	tls_context_free(tls->admin);
