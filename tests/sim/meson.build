@@ -98,6 +98,8 @@ endforeach
 test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'], suite: 'no_asan', timeout: 300)
 # A clogged link swallows the first chunk of a snapshot.
 test('sim swallowed chunk', sim_exe, args: ['--seed', '410017295', '--count', '1'], suite: 'no_asan', timeout: 300)
+# A guarded write that libpando refuses by itself, since the ensemble has no guards yet.
+test('sim unsent guard', sim_exe, args: ['--seed', '152762469', '--count', '1'], suite: 'no_asan', timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'],
   suite: 'no_asan', timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'no_asan',

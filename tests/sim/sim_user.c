@@ -121,7 +121,7 @@ static void check_write(const struct user_op *o, const struct pando_reply *reply
 	uint32_t name = o->c->user->name;
 	uint64_t number = o->request.number;
 	bool applied = check_was_written(sim, name, number);
-	if (number != 0)
+	if (number != 0 && reply->result != PANDO_UNIMPLEMENTED) /* which may never have been sent */
 		check_answered(sim, name, number);
 	if (reply->result == PANDO_UNKNOWN && reply->cause == PANDO_SESSION_EXPIRED &&
 		results_forgotten(sim, o->c->user))
