@@ -69,18 +69,11 @@ static json_t *key_json(struct rt_slice key)
 	return os_json_text(rt_buf_view(&text));
 }
 
-static int append(const char *text, size_t len, void *out)
-{
-	rt_buf_put(out, text, len);
-	return 0;
-}
-
 /* Takes over the object. */
 static void put_line(struct rt_buf *out, json_t *object)
 {
-	(void)json_dump_callback(object, append, out, JSON_COMPACT);
+	os_json_write(object, OS_JSON_UTF8, out);
 	rt_buf_char(out, '\n');
-	json_decref(object);
 }
 
 static void print_next(const struct admin_report *r, struct rt_reader *lines, struct rt_buf *out)
