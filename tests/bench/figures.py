@@ -228,8 +228,7 @@ class Run:
         failures = [f"A measurement failed: {name}." for name in dict.fromkeys(self.failed)]
         print(*lines, *self.machine, *host.steal_text(stolen), *failures, sep="\n")
         if self.options.publish:
-            when = self.machine[0].partition(":")[0] + "."  # the page describes the machine once
-            publish(os.path.basename(sys.argv[0]) + variant, "\n".join([*lines, when]) + "\n")
+            publish(os.path.basename(sys.argv[0]) + variant, "\n".join([*lines, self.machine[0]]) + "\n")
         sys.exit(1 if self.failed else 0)
 
 
