@@ -355,7 +355,7 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 		if (!shown)
 			note_unseen(q, list, path, now);
 		if (kind >= WATCH_PERSISTENT)
-			withheld_renewed(q->s, w ?: watch_find(q->s, q->c, kind, path));
+			withheld_renewed(q->s, w ?: watch_find(q->s, q->c, kind, path), shown);
 		return;
 	}
 	if (!conn_is_plain(q->c))

@@ -48,9 +48,10 @@ void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice
 		schedule(s, w->conn);
 }
 
-void withheld_renewed(struct srv *s, struct watch *w)
+/* Following the ACLs below every renewed watch would cost two checks for each watcher and setACL. */
+void withheld_renewed(struct srv *s, struct watch *w, bool is_readable)
 {
-	w->hides_below = w->kind == WATCH_RECURSIVE;
+	w->hides_below |= w->kind == WATCH_RECURSIVE && !is_readable;
 	if (reports_refusals(w) && is_refused_by_roles(s, w))
 		schedule(s, w->conn);
 }

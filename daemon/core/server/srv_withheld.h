@@ -6,8 +6,8 @@
 
 /* An event of that type and path is withheld from the watch. */
 void withheld_note(struct srv *s, struct watch *w, int32_t type, struct rt_slice path);
-/* The watch has come from another connection, of which nothing is known. */
-void withheld_renewed(struct srv *s, struct watch *w);
+/* The watch has come from another connection, of which nothing is known but whether it may read its own node. */
+void withheld_renewed(struct srv *s, struct watch *w, bool is_readable);
 void withheld_identity_added(struct srv *s, struct srv_conn *c);
 void withheld_roles_changed(struct srv *s);
 /* The watch is on that node, or is recursive and above it. */

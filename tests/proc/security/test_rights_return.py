@@ -139,6 +139,19 @@ def test_only_a_change_of_the_right_is_reported(t):
         says(t, watch, "/shop/top/open")
 
 
+def test_a_renewed_watch_follows_no_acls_below(t):
+    """Each setACL would cost two checks for every watcher that has ever reconnected."""
+    with Shop(t) as s:
+        s.root.must("create", "/shop/x")
+        c = client(s.server, s.login)
+        c.must("set_watches2", s.root.call("exists", "/shop/x").zxid, recursive=["/shop"])
+        c.must("exists", "/shop")
+        c.take_events()
+        for permissions in ALL & ~READ, ALL:
+            s.root.must("set_acl", "/shop/x", acl_world(permissions))
+        t.eq(c.take_events(), [], "nothing was withheld")
+
+
 def test_a_login_gives_the_right(t):
     with t.server() as server, server.client() as c, client(server, "ann:secret") as ann:
         c.must("create", "/x")
