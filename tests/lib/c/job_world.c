@@ -277,7 +277,8 @@ static void walk(struct job_world *w, struct world_supervisor *s)
 		if (s->watches[pid] == WORLD_UNWATCHED ||
 			(s->watches[pid] == WORLD_WATCHED && p->proc.state != 0))
 			continue;
-		job_ended(&s->core, pid, s->watches[pid] == WORLD_MISSED ? -1 : p->signal);
+		job_ended(&s->core, pid, s->watches[pid] == WORLD_MISSED ? -1 : p->signal,
+			p->signal == 0 && p->status != 0);
 		s->watches[pid] = WORLD_UNWATCHED;
 	}
 	s->phase = WORLD_DECIDING;

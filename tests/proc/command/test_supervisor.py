@@ -459,6 +459,18 @@ def test_work_that_a_timeout_has_orphaned_keeps_the_lock(t, server, sig):
                 t.eq((holder.wait(), next_holder.rest()), (0, ["held"]), "it is stopped with the job")
 
 
+@pytest.mark.usefixtures("as_root")
+def test_a_step_that_fails_leaves_no_work_behind(t, server):
+    step = "sh -c 'echo $$; exec sleep 10000' & read x; exit 1"
+    with Holder(server, "lock", "--grace", "100ms", "/failed", "--", "sh", "-c", f'echo $$; {SU} "$0" || exit 1',
+                step) as holder:
+        (command,), pids = holder.pids(), holder.pids()
+        await_surveys(command)
+        with successor(server, "/failed", pids) as next_holder:
+            holder.process.stdin.close()
+            t.eq((holder.wait(), next_holder.rest()), (1, ["held"]), "the status, and what the next holder meets")
+
+
 @pytest.mark.usefixtures("as_root", "exit_info")
 def test_a_server_that_su_has_left_is_a_daemon(t, server):
     start = "nohup sh -c 'echo $$; exec sleep 10000' & read x"
@@ -563,6 +575,7 @@ def test_an_item_goes_back_if_the_signal_has_reached_a_step(t, server, kill, out
         holder.pids()
         kill(holder.pid, signal.SIGTERM)
         t.eq((holder.wait(), len(children(server, path + "/entries"))), (TERMINATED, 1), "the status, and the item")
+        holder.says("the item counts as unfinished")
 
 
 def test_an_item_is_done_if_the_signal_has_reached_no_step(t, server):

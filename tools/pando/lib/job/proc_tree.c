@@ -161,7 +161,8 @@ void proc_watches_poll(struct proc_watches *watches, struct job_core *core)
 		job_ended(core, watch.pid,
 			!tells                     ? -1
 			: WIFSIGNALED(info.status) ? WTERMSIG(info.status)
-						   : 0);
+						   : 0,
+			WIFEXITED(info.status) && WEXITSTATUS(info.status) != 0);
 		close(watch.fd);
 		watches->items[i] = watches->items[--watches->count];
 	}

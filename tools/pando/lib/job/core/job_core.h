@@ -187,8 +187,9 @@ static inline bool job_spares_daemons(const struct job_core *j)
 void job_exited(
 	struct job_core *j, const struct proc *child, int status, bool was_killed, int64_t now_ms);
 
-/* Answers JOB_WATCH with the signal that ended the process, 0 if it exited, or -1 if the kernel does not tell. */
-void job_ended(struct job_core *j, pid_t pid, int sig);
+/* Answers JOB_WATCH with the signal that ended the process, 0 if it exited, or -1 if the kernel does not tell.
+ * `has_failed` says that it exited with a status other than 0. */
+void job_ended(struct job_core *j, pid_t pid, int sig, bool has_failed);
 
 /* Whose descendants a table lists, parents first. It also has the command; without a guard, nothing else. */
 enum job_role job_keeper(const struct job_shared *s);

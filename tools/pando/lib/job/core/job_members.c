@@ -13,7 +13,8 @@
  *     children, and only it removes those, so its walk of /proc cannot miss them all.
  * D5  A session in which two surveys have found the job is a step's; a daemon that forks and detaches is not seen so.
  *     It counts as the job's own if the command's status tells of a timeout or a signal, and it was part of the job
- *     until the last moments. So it does after any failure if its leader is gone, and the kernel has not told how.
+ *     until the last moments. So it does after any failure if its leader is gone, and has failed too or the
+ *     kernel has not told how it ended.
  * D6  The job may end a parent itself, as `timeout su -c ...` does, and so orphan work that never meant to detach. An
  *     orphan is work, and no daemon, if a signal other than SIGPIPE has ended an ancestor that it had in the job at its
  *     last survey. Of one that no survey has seen, only the session's leader is known to be an ancestor. */
@@ -27,7 +28,7 @@ enum { TIMED_OUT_STATUS = 124 }; /* of timeout(1) */
 enum {
 	ID_BITS = 22,
 	IS_STEP = 1 << ID_BITS,
-	LEADERS_END_IS_KNOWN = 2 << ID_BITS,
+	LEADER_IS_EXCUSED = 2 << ID_BITS,
 	TIME_SHIFT = ID_BITS + 2
 };
 static pid_t noted_id(uint64_t note) { return (pid_t)(note & ((1U << ID_BITS) - 1)); }
@@ -46,7 +47,7 @@ static bool is_abandoned_step(const struct job_shared *s, const struct procs *ta
 {
 	if (!(note & IS_STEP) || s->pid[JOB_COMMAND] != 0 || s->status == 0)
 		return false;
-	if (!(note & LEADERS_END_IS_KNOWN) && !is_alive(table, noted_id(note)))
+	if (!(note & LEADER_IS_EXCUSED) && !is_alive(table, noted_id(note)))
 		return true;
 	int sig = s->status - 128;
 	bool was_cut_short = s->status == TIMED_OUT_STATUS ||
@@ -98,7 +99,7 @@ static void note_session(struct job_shared *s, pid_t id, int64_t now_ms, bool ma
 		}
 		fresh = (uint64_t)now_ms << TIME_SHIFT | (uint64_t)id;
 		if (noted_id(old) == id)
-			fresh |= (old & (IS_STEP | LEADERS_END_IS_KNOWN)) |
+			fresh |= (old & (IS_STEP | LEADER_IS_EXCUSED)) |
 				 (may_be_step && noted_ms(old) < now_ms ? IS_STEP : 0);
 	} while (!atomic_compare_exchange_strong(&s->sessions[at], &old, fresh));
 }
@@ -133,7 +134,7 @@ void job_bind(struct job_core *j, bool was_hit, int64_t now_ms)
 
 /* ---- Orphans (D6) ---- */
 
-void job_ended(struct job_core *j, pid_t pid, int sig)
+void job_ended(struct job_core *j, pid_t pid, int sig, bool has_failed)
 {
 	struct job_shared *s = j->shared;
 	struct proc *known = procs_find(&j->keeper.known, pid);
@@ -141,9 +142,10 @@ void job_ended(struct job_core *j, pid_t pid, int sig)
 	known->end = sig < 0                      ? PROC_UNTRACED
 		     : sig == 0 || sig == SIGPIPE ? PROC_EXITED
 						  : PROC_KILLED;
-	for (size_t i = 0; sig >= 0 && i < JOB_SESSIONS_MAX && s->sessions[i] != 0; i++)
+	bool is_excused = sig >= 0 && !has_failed; /* D6 judges a signal */
+	for (size_t i = 0; is_excused && i < JOB_SESSIONS_MAX && s->sessions[i] != 0; i++)
 		if (noted_id(s->sessions[i]) == pid)
-			s->sessions[i] |= LEADERS_END_IS_KNOWN;
+			s->sessions[i] |= LEADER_IS_EXCUSED;
 }
 
 /* The nearest ancestor whose end may have orphaned it, or 0. */
