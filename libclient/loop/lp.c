@@ -386,7 +386,7 @@ static void probe_follow(struct lp *lp, struct cl *cl)
 		uint32_t address, server = lp_names_locate(lp, probe.server, &address);
 		const struct lp_server *s = &lp->servers[server];
 		(void)lp_names_refresh(lp, server);
-		lp->probe = s->addresses > 0 ? lp_job_new(lp, s, &s->address[address], "") : NULL;
+		lp->probe = s->addresses > 0 ? lp_job_new(lp, s, &s->address[address], "", "") : NULL;
 		if (lp->probe == NULL)
 			cl_probed(cl, false, lp_now_ms());
 	} else if (lp->probe != NULL && lp_job_done(lp->probe)) {

@@ -187,6 +187,7 @@ struct lp_job {
 	bool has_succeeded;
 	bool is_account; /* the identity that was accepted is an account's, whose password can be revoked */
 	char *identity; /* SCHEME:ID, for a probe of whether it accepts that; empty for whether it can write */
+	char *earlier;  /* unless it is empty, the probe also asks whether this identity is of the same account */
 	struct tls_config *tls_config; /* a reference, for the probe */
 	int err; /* of getaddrinfo */
 	struct lp_address address[LP_ADDRESSES_MAX];
@@ -197,7 +198,7 @@ struct lp_job {
 
 /* A lookup, or a probe of that address. NULL without memory or a thread. */
 struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
-	const struct lp_address *probe, const char *identity);
+	const struct lp_address *probe, const char *identity, const char *earlier);
 /* Runs a probe, and returns its answer. */
 bool lp_ask(struct lp_job *job);
 bool lp_job_done(const struct lp_job *job);

@@ -1,6 +1,7 @@
 /* Questions to a server on a connection of their own. They block, and so run in a job's thread. */
 #include <errno.h>
 #include <poll.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -9,6 +10,11 @@
 #include "schema/wire_gen.h"
 
 enum { PATIENCE_MS = 5000, FRAME_BYTES = 16 << 10, SESSION_MS = 10000 };
+
+/* Empty for none. */
+struct account_name {
+	char text[256];
+};
 
 struct spare {
 	int fd;
@@ -64,7 +70,7 @@ static bool exchange(
 }
 
 /* A server takes any password for a name that has no account, so only the identities tell. */
-static bool is_account(const struct spare *c, const char *identity, uint8_t frame[FRAME_BYTES])
+static bool ask_account(const struct spare *c, uint8_t frame[FRAME_BYTES], struct account_name *ret)
 {
 	struct rt_reader reply;
 	struct wire_reply_header h;
@@ -74,23 +80,22 @@ static bool is_account(const struct spare *c, const char *identity, uint8_t fram
 	if (!exchange(c, frame, &w, &reply) || wire_reply_header_decode(&reply, &h) != 0 ||
 		h.err != 0 || wire_who_am_i_response_decode(&reply, &who) != 0)
 		return false;
-	const char *name = strchr(identity, ':') + 1;
 	struct rt_reader list = rt_reader_of_vec(who.client_info);
 	for (int32_t i = 0; i < who.client_info.count; i++) {
 		struct wire_client_info one;
 		if (wire_client_info_decode(&list, &one) == 0 &&
-			rt_slice_eq(one.auth_scheme, rt_slice_str(ACCOUNT_SCHEME)) &&
-			rt_slice_eq(one.user, rt_slice_of(name, strcspn(name, ":"))))
-			return true;
+			rt_slice_is(one.auth_scheme, ACCOUNT_SCHEME))
+			(void)snprintf(ret->text, sizeof ret->text, "%.*s", (int)one.user.len,
+				(const char *)one.user.p);
 	}
-	return false;
+	return true;
 }
 
 /* A session for four-letter words counts towards no limit, so a team that has reached one can still move. */
-static bool accepts_login(const struct spare *c, struct lp_job *job, uint8_t frame[FRAME_BYTES])
+static bool accepts_login(const struct spare *c, const char *identity, uint8_t frame[FRAME_BYTES],
+	struct account_name *ret)
 {
 	static const uint8_t no_password[16];
-	const char *identity = job->identity;
 	struct rt_reader reply;
 	struct rt_writer w = rt_writer_of(frame + 4, FRAME_BYTES - 4);
 	wire_connect_request_encode(&w,
@@ -112,9 +117,8 @@ static bool accepts_login(const struct spare *c, struct lp_job *job, uint8_t fra
 									(size_t)(colon - identity)),
 					    .credential = rt_slice_str(colon + 1) });
 	if (!exchange(c, frame, &w, &reply) || wire_reply_header_decode(&reply, &h) != 0 ||
-		h.xid != WIRE_XID_AUTH || h.err != 0)
+		h.xid != WIRE_XID_AUTH || h.err != 0 || !ask_account(c, frame, ret))
 		return false;
-	job->is_account = is_account(c, identity, frame);
 
 	w = rt_writer_of(frame + 4, FRAME_BYTES - 4);
 	wire_request_header_encode(&w, &(struct wire_request_header){ 2, WIRE_OP_CLOSE_SESSION });
@@ -122,7 +126,7 @@ static bool accepts_login(const struct spare *c, struct lp_job *job, uint8_t fra
 	return true;
 }
 
-bool lp_ask(struct lp_job *job)
+static bool ask(const struct lp_job *job, const char *identity, struct account_name *ret)
 {
 	const struct lp_address *a = &job->address[0];
 	struct spare c = { .until_ms = lp_now_ms() + PATIENCE_MS };
@@ -135,9 +139,19 @@ bool lp_ask(struct lp_job *job)
 	(void)connect(c.fd, (const struct sockaddr *)&a->to, a->len);
 	bool is_yes = wait_for(&c, POLLOUT) &&
 		      tls_stream_open(job->tls_config, c.fd, job->host, &c.tls, &ignored) &&
-		      (*job->identity != '\0' ? accepts_login(&c, job, frame) : can_write(&c));
+		      (*identity != '\0' ? accepts_login(&c, identity, frame, ret) : can_write(&c));
 	explicit_bzero(frame, sizeof frame);
 	tls_stream_free(c.tls);
 	close(c.fd);
 	return is_yes;
+}
+
+bool lp_ask(struct lp_job *job)
+{
+	struct account_name account = { 0 }, earlier = { 0 };
+	if (!ask(job, job->identity, &account))
+		return false;
+	job->is_account = account.text[0] != '\0';
+	return *job->earlier == '\0' ||
+	       (ask(job, job->earlier, &earlier) && strcmp(account.text, earlier.text) == 0);
 }

@@ -44,17 +44,19 @@ static void *job_main(void *arg)
 }
 
 struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
-	const struct lp_address *probe, const char *identity)
+	const struct lp_address *probe, const char *identity, const char *earlier)
 {
 	size_t host = strlen(server->host) + 1;
 	size_t port = strlen(server->port) + 1;
-	struct lp_job *job = cl_alloc0(sizeof *job + host + port + strlen(identity) + 1);
+	size_t len = strlen(identity) + 1;
+	struct lp_job *job = cl_alloc0(sizeof *job + host + port + len + strlen(earlier) + 1);
 	if (job == NULL)
 		return NULL;
 	memcpy(job->host, server->host, host);
 	job->port = job->host + host;
 	memcpy(job->port, server->port, port);
-	job->identity = memcpy(job->port + port, identity, strlen(identity) + 1);
+	job->identity = memcpy(job->port + port, identity, len);
+	job->earlier = memcpy(job->identity + len, earlier, strlen(earlier) + 1);
 	job->refs = 2;
 	job->probe = probe != NULL;
 	if (job->probe)
@@ -79,5 +81,6 @@ void lp_job_free(struct lp_job *job)
 		close(job->wake_fd);
 	tls_config_unref(job->tls_config);
 	explicit_bzero(job->identity, strlen(job->identity));
+	explicit_bzero(job->earlier, strlen(job->earlier));
 	cl_release(job);
 }

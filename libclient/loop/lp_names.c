@@ -40,7 +40,7 @@ bool lp_names_refresh(struct lp *lp, uint32_t server)
 		struct lp_server *s = &lp->servers[i];
 		bool never_asked = s->addresses == 0 && s->lookup_err == 0;
 		if (!s->numeric && s->lookup == NULL && (i == server || never_asked))
-			s->lookup = lp_job_new(lp, s, NULL, "");
+			s->lookup = lp_job_new(lp, s, NULL, "", "");
 	}
 	return !was_running && lp->servers[server].lookup != NULL;
 }

@@ -3,8 +3,8 @@
  * A session that is resumed with a wrong password ends. So a changed login is first proved on a spare connection, and
  * until that succeeds the session keeps the old one. For a new password of the same account it then reconnects, once
  * the requests in flight are answered. That leaves no connection that the old password has opened. A
- * password that is no account's waits until a connection is lost. A login with another name waits for the next session:
- * it may lack this one's rights, so its watches would fall silent while it keeps its locks. */
+ * password that is no account's waits until a connection is lost. A login of another account waits for the next
+ * session: it may lack this one's rights, so its watches would fall silent while it keeps its locks. */
 #include <string.h>
 
 #include "libclient/loop/lp.h"
@@ -16,21 +16,31 @@ static void take(struct lp_secret *identity, const char *text)
 	memcpy(identity->in_use, text, strlen(text) + 1);
 }
 
-/* Whether the session could use that login in place of its own. */
+/* A token does not name its account, so the proof has to ask for it. */
+static bool involves_token(const struct lp *lp, const char *identity)
+{
+	static const char start[] = "digest:token:";
+	return lp->rotation.is_pandod && (strncmp(identity, start, strlen(start)) == 0 ||
+						 strcmp(lp->rotation.name, start) == 0);
+}
+
+/* Whether the session might use that login in place of its own. */
 static bool is_successor(const struct lp *lp, const char *identity)
 {
 	const char *name = lp->rotation.name;
-	return strncmp(identity, name, strlen(name)) == 0 &&
+	return (strncmp(identity, name, strlen(name)) == 0 || involves_token(lp, identity)) &&
 	       strcmp(identity, lp->identity->in_use) != 0;
 }
 
 static void start_proof(struct lp *lp)
 {
 	const struct lp_server *s = &lp->servers[lp->current->server];
+	const char *identity = lp->identity->value;
 	lp_job_free(lp->rotation.proof);
 	lp->rotation.proof =
 		lp->current->address < s->addresses
-			? lp_job_new(lp, s, &s->address[lp->current->address], lp->identity->value)
+			? lp_job_new(lp, s, &s->address[lp->current->address], identity,
+				  involves_token(lp, identity) ? lp->identity->in_use : "")
 			: NULL;
 }
 

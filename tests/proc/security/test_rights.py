@@ -392,6 +392,29 @@ def test_another_login_in_the_file(t):
             t.ok(leader.wait(PATIENCE) != 0, "it notices its loss")
 
 
+def test_a_password_and_a_token_replace_each_other(t):
+    s = TeamServer(t)
+    with s.server:
+        password = s.team("app")
+        s.team("other")
+        own, foreign = ("digest:token:" + s.run(f"token new {name} one").strip() for name in ("app", "other"))
+        with leader_by_file(t, s, password) as (file, leader):
+            file.write_text(own)
+            second = s.run("user passwd -g --keep-old app").strip()
+            s.run("user passwd --drop-old --wait 1m app")
+            t.ok(" app\n" in s.run("sessions") and leader.poll() is None, "it has moved to the token")
+            file.write_text(foreign)
+            s.server.restart()
+            t.eventually(lambda: re.search(" (app|other)\n", s.run("sessions")), "it is back")
+            s.run("sessions", " app\n")
+            file.write_text("digest:app:" + second)
+            s.server.restart()
+            t.eventually(lambda: " app\n" in s.run("sessions"), "it is back again")
+            s.run("token revoke app one")
+            t.ok(" app\n" in s.run("sessions"), "it has moved to the password")
+        t.eq(leader.returncode, 0, "its status")
+
+
 class Rationed(Proxy):
     """Lets a number of connections through, and then shuts the gate without cutting them."""
 
