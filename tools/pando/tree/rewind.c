@@ -15,8 +15,6 @@
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/tree.h"
 
-/* Old values that are given out at a time, and that are fetched before their turn, while the history still has them. */
-enum { PART_BYTES = 8 << 20, AHEAD_BYTES = 32 << 20 };
 /* What a request for one node costs, as bytes of a scan. */
 enum { FETCH_BYTES = 8 << 10 };
 
@@ -28,11 +26,9 @@ struct rewind {
 	char *passed; /* the last path that was given out, or NULL */
 	struct path_set changed;   /* of the paths after that one */
 	struct held_nodes ahead;   /* their old states, in no order */
-	struct held_nodes lacking; /* the paths and sizes of those that are still to be fetched */
-	struct held_nodes live;    /* of the window, which are still to be given out */
-	bool has_more;
-	struct path_set accounts; /* that are known to exist */
-	char *lost_path;          /* the first that has changed, and whose old state is of no use */
+	struct held_nodes lacking; /* the paths of those that are still to be fetched */
+	struct path_set accounts;  /* that are known to exist */
+	char *lost_path; /* the first that has changed, and whose old state is of no use */
 	struct pando_history *page; /* of hold_keys */
 	size_t page_at;
 	bool has_read_all;
@@ -94,7 +90,6 @@ void rewind_free(struct rewind *r)
 	path_set_clear(&r->accounts);
 	held_nodes_done(&r->ahead);
 	held_nodes_done(&r->lacking);
-	held_nodes_done(&r->live);
 	rt_free(r->passed);
 	rt_free(r->lost_path);
 	pando_history_free(r->page);
@@ -162,9 +157,9 @@ static bool is_news(struct rewind *r, const char *path)
 	return true;
 }
 
-static void lack(struct rewind *r, const char *path, const struct pando_stat *stat)
+static void lack(struct rewind *r, const char *path)
 {
-	held_nodes_add(&r->lacking, &(struct walk_node){ .path = path, .stat = stat });
+	held_nodes_add(&r->lacking, &(struct walk_node){ .path = path });
 }
 
 /* A child that comes or goes changes its parent's Stat, and the change does not have the old one. Without that, the
@@ -178,7 +173,7 @@ static void take_change(struct rewind *r, const struct pando_change *change, str
 		held_nodes_add(&r->ahead, &(struct walk_node){ .path = change->path });
 	} else if (is_first) {
 		const struct pando_stat *stat = change->before->stat;
-		lack(r, change->path, stat);
+		lack(r, change->path);
 		path_set_add(olds, change->path);
 		r->lacking.all[r->lacking.count - 1]->is_needed = stat == NULL ||
 								  stat->ephemeral_owner == 0;
@@ -188,29 +183,31 @@ static void take_change(struct rewind *r, const struct pando_change *change, str
 	AUTO(rt_freep) char *parent = rt_strdup(change->path);
 	parent[path_parent(rt_slice_str(change->path)).len] = '\0';
 	if (is_news(r, parent))
-		lack(r, parent, NULL);
+		lack(r, parent);
 }
 
-static struct pando_history_query query_for(const struct rewind *r, const char *path)
+static struct pando_history_query query_for(int64_t zxid, const char *path)
 {
 	return (struct pando_history_query){ .path = path,
 		.scope = PANDO_SCOPE_NODE,
 		.flags = PANDO_WITH_DATA | PANDO_WITH_ACL,
-		.zxid = r->zxid };
+		.zxid = zxid };
 }
 
-/* Fetches the first `count` of the lacking nodes. */
-static void fetch(struct rewind *r, size_t count)
+/* They were unchanged until `seen_zxid`, so the history need not reach further back, as it might not by their turn. */
+static void fetch_lacking(struct rewind *r)
 {
+	size_t count = r->lacking.count;
 	struct held_node **all = r->lacking.all;
 	for (size_t i = 0; i < count; i++) {
 		for (size_t k = i;
 			i % HISTORY_PREFETCH_MAX == 0 && k < count && k < i + HISTORY_PREFETCH_MAX;
 			k++)
-			history_prefetch(r->app, query_for(r, all[k]->node.path), true);
+			history_prefetch(r->app, query_for(r->seen_zxid, all[k]->node.path), true);
 		struct history_state old = { 0 };
 		bool is_held = !app_interrupted() &&
-			       history_state(r->app, query_for(r, all[i]->node.path), &old) == OK &&
+			       history_state(r->app, query_for(r->seen_zxid, all[i]->node.path),
+				       &old) == OK &&
 			       old.state.count > 0 && hold(r, old.state.nodes[0]);
 		if (!is_held && all[i]->is_needed && r->lost_path == NULL)
 			r->lost_path = rt_strdup(all[i]->node.path);
@@ -218,10 +215,7 @@ static void fetch(struct rewind *r, size_t count)
 		history_state_done(&old);
 	}
 	history_prefetch_done(r->app);
-	for (size_t i = 0; i < count; i++)
-		held_node_free(all[i]);
-	r->lacking.count -= count;
-	memmove(all, all + count, r->lacking.count * sizeof(struct held_node *));
+	held_nodes_done(&r->lacking);
 }
 
 static struct history_scan scan_until(const struct rewind *r, int64_t to_zxid, unsigned flags)
@@ -259,14 +253,6 @@ static void fetch_by_scan(struct rewind *r, int64_t to_zxid, struct path_set *ol
 	path_set_clear(&held);
 }
 
-static size_t bytes_ahead(const struct rewind *r)
-{
-	size_t bytes = 0;
-	for (size_t i = 0; i < r->ahead.count; i++)
-		bytes += r->ahead.all[i]->node.data_len;
-	return bytes;
-}
-
 static size_t length_of(const struct pando_past_node *n)
 {
 	return n != NULL && n->stat != NULL ? (size_t)n->stat->data_length : 0;
@@ -287,10 +273,11 @@ static void follow_history(struct rewind *r, int64_t to_zxid)
 	}
 	app_forget(r->app);
 	history_scan_done(&scan);
-	if (bytes < (size_t)olds.set.count * FETCH_BYTES && bytes + bytes_ahead(r) < AHEAD_BYTES)
+	if (bytes < (size_t)olds.set.count * FETCH_BYTES)
 		fetch_by_scan(r, to_zxid, &olds);
 	path_set_clear(&olds);
 	app_forget(r->app);
+	fetch_lacking(r);
 	r->is_lost = status != OK;
 	r->seen_zxid = to_zxid;
 }
@@ -299,7 +286,7 @@ static void follow_history(struct rewind *r, int64_t to_zxid)
 static const struct pando_past_node *peek_old_node(struct rewind *r)
 {
 	while (!r->has_read_all && (r->page == NULL || r->page_at == r->page->node_count)) {
-		struct pando_history_query query = query_for(r, r->root);
+		struct pando_history_query query = query_for(r->zxid, r->root);
 		query.scope = PANDO_SCOPE_SUBTREE;
 		query.previous = r->page;
 		struct pando_history *next = NULL;
@@ -385,43 +372,6 @@ static struct held_nodes merge(struct held_nodes live, struct held_nodes old)
 	return all;
 }
 
-/* How many of the lacking nodes, up to that path, it takes to reach those bytes. */
-static size_t count_lacking(const struct rewind *r, const char *last, size_t bytes)
-{
-	size_t count = 0;
-	for (size_t sum = 0;
-		count < r->lacking.count && sum < bytes && is_due(r->lacking.all[count], last);
-		count++)
-		sum += (size_t)r->lacking.all[count]->stat.data_length;
-	return count;
-}
-
-static void fetch_ahead(struct rewind *r)
-{
-	size_t bytes = bytes_ahead(r);
-	size_t count = bytes < AHEAD_BYTES ? count_lacking(r, NULL, AHEAD_BYTES - bytes) : 0;
-	if (count > 0)
-		fetch(r, count);
-}
-
-bool rewind_has_more(const struct rewind *r) { return r->has_more; }
-
-int rewind_more(struct rewind *r, struct held_nodes *ret)
-{
-	size_t count = count_lacking(r, r->passed, PART_BYTES);
-	r->has_more = count < r->lacking.count && is_due(r->lacking.all[count], r->passed);
-	AUTO(rt_freep)
-	char *cut = r->has_more ? rt_strdup(r->lacking.all[count - 1]->node.path) : NULL;
-	if (count > 0)
-		fetch(r, count);
-	struct held_nodes old = take_due(&r->ahead, cut ?: r->passed);
-	sort(&old);
-	*ret = merge(take_due(&r->live, cut ?: r->passed), old);
-	if (!r->has_more)
-		fetch_ahead(r);
-	return app_interrupted() ? app_stopped(r->app, INTERRUPTED) : OK;
-}
-
 int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last)
 {
 	ASSERT(is_last || inout->count > 0);
@@ -439,8 +389,8 @@ int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last)
 		return app_stopped(r->app, INTERRUPTED);
 	rt_free(r->passed);
 	r->passed = is_last ? NULL : rt_strdup(inout->all[inout->count - 1]->node.path);
-	held_nodes_done(&r->live);
-	r->live = *inout;
-	sort(&r->lacking);
-	return rewind_more(r, inout);
+	struct held_nodes old = take_due(&r->ahead, r->passed);
+	sort(&old);
+	*inout = merge(*inout, old);
+	return OK;
 }

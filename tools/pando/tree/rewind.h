@@ -1,6 +1,6 @@
 /* The nodes of a subtree that have changed since a zxid, as they were then. It follows the history while a reader goes
- * through the live tree, so it needs only the newest changes. It fetches each old node once, and holds only some
- * of those that the reader has yet to reach. */
+ * through the live tree, so it needs only the newest changes. It fetches each old node once, and holds it until
+ * the reader gets there. */
 #ifndef PANDO_TOOL_REWIND_H
 #define PANDO_TOOL_REWIND_H
 
@@ -35,10 +35,6 @@ void rewind_free(struct rewind *r); /* NULL is fine */
  * walk, and follow those of the last call; with is_last none follow them. A node about which the history knows nothing
  * stays as it is. OK, or a status after a message. */
 [[nodiscard]] int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last);
-/* Whether that call has given only a part, because the old nodes are large. Then call rewind_more before the next. */
-bool rewind_has_more(const struct rewind *r);
-/* Gives the next part, which may be empty. OK, or a status after a message. */
-[[nodiscard]] int rewind_more(struct rewind *r, struct held_nodes *ret);
 /* A node that has changed and could not be turned back, or NULL. */
 const char *rewind_lost_path(const struct rewind *r);
 

@@ -106,17 +106,10 @@ static int begin(struct snapshot *s)
 	return OK;
 }
 
-static bool has_more_old_nodes(const struct snapshot *s)
-{
-	return s->rewind != NULL && rewind_has_more(s->rewind);
-}
-
 static int read_window(struct snapshot *s)
 {
 	held_nodes_done(&s->window);
 	s->at = 0;
-	if (has_more_old_nodes(s))
-		return rewind_more(s->rewind, &s->window);
 	for (size_t bytes = 0;
 		s->window.count < WINDOW_NODES && bytes < WINDOW_BYTES && !s->has_walked_all;) {
 		const struct walk_node *n;
@@ -135,7 +128,7 @@ static int read_window(struct snapshot *s)
 int snapshot_next(struct snapshot *s, const struct walk_node **ret)
 {
 	int r = s->walk == NULL ? begin(s) : OK;
-	while (r == OK && s->at == s->window.count && (!s->has_walked_all || has_more_old_nodes(s)))
+	while (r == OK && s->at == s->window.count && !s->has_walked_all)
 		r = read_window(s);
 	if (s->rewind != NULL && rewind_lost_path(s->rewind) != NULL)
 		note_changed(s, rewind_lost_path(s->rewind));
