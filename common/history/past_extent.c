@@ -156,7 +156,7 @@ static void take_own(struct past_extent *e, const struct pando_change *change)
 				path_is_within(rt_slice_str(change->path),
 					rt_slice_str(e->listed_path ?: "/")));
 	if (is_system) {
-		e->system_count++;
+		e->system_count += past_system_of(change) != 0;
 	} else if (is_selected(e, change->path)) {
 		if (past_is_lasting(change))
 			past_changeset_count(&e->changeset, change);

@@ -145,6 +145,8 @@ static bool is_created_by_server(const struct pando_change *change)
 unsigned past_system_of(const struct pando_change *change)
 {
 	const char *path = change->path;
+	if (path_is_within(rt_slice_str(path), rt_slice_str(PAST_FOLLOWED)))
+		return 0;
 	if (change->kind == PANDO_CHANGE_ACL)
 		return PAST_OTHER_SYSTEM;
 	if (path_is_below(path, PAST_QUOTA_ROOT))

@@ -12,6 +12,7 @@
 #include "common/history/past.h"
 
 #define PAST_QUOTA_ROOT "/zookeeper/quota"
+#define PAST_FOLLOWED "/zookeeper/followed" /* the records of `import --follow` */
 
 /* The verb of an undo that needs several transactions, and so may have stopped halfway. */
 #define PAST_SPLIT_UNDO "undo in parts"

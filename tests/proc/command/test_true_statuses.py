@@ -2,8 +2,10 @@
 
 import contextlib
 import fcntl
+import itertools
 import json
 import pathlib
+import re
 import signal
 import subprocess
 import termios
@@ -100,6 +102,9 @@ def test_what_follow_has_copied_follows_the_source(t):
         expect(t, pando(new, "import", "--final", old.hosts), 0, "match the source")
         t.eq(sorted(copy.must("children", "/")), ["app", "other", "reused", "zookeeper"], "the children of the root")
         t.eq(copy.err("exists", "/zookeeper/followed"), NONODE, "the record")
+        last = json.loads(Tool(t, new).must("-o", "json", "history", "-n", "1").splitlines()[0])
+        expect(t, pando(new, "undo", "--yes", last["id"]), 0)
+        t.eq(copy.err("exists", "/barrier"), OK, "the record does not keep the import from being undone")
 
 
 @pytest.mark.parametrize(("stored", "line"), [(None, {"data": ""}), (b"", {})], ids=["null", "no bytes"])
@@ -142,7 +147,7 @@ def test_a_dump_fetches_an_old_value_once(t, server, client, tool):
     t.ok(link.received < 24 * LARGE, f"{link.received} bytes")
 
 
-def test_a_dump_brings_back_more_than_it_holds(t, server, client, tool):
+def test_a_dump_brings_back_large_values(t, server, client, tool):
     client.must("create", "/gone")
     for name in range(120):
         client.must("create", f"/gone/{name}", b"%d" % name + b"x" * LARGE)
@@ -161,6 +166,19 @@ def test_a_dump_fetches_small_old_values_together(t, server, client, tool):
         link.address = counter.listener.getsockname()
         t.ok(tool.must("-s", link.hosts, "dump", "/drained") == whole, "the same dump")
     t.ok(counter.requests < 2 * len(paths) + 100, f"{counter.requests} requests, of which two read each node")
+
+
+def test_a_delete_counts_all_of_its_rounds(t, server, client):
+    class Writer(Interloper):
+        def is_due(self, frame):
+            return b"/rounds/busy" in frame and b"/rounds/busy/" not in frame
+
+    names = itertools.count()
+    client.must("multi", [("create", path, b"") for path in ("/rounds", "/rounds/busy", "/rounds/busy/x",
+                                                             *(f"/rounds/{i}" for i in range(11000)))])
+    with Writer(server, lambda: client.must("create", f"/rounds/busy/{next(names)}")) as link:
+        said = expect(t, pando(link, "--timeout", "3s", "delete", "-r", "/rounds"), 6, "stop its writers", "`undo`")
+    t.ok(re.search(r"\b1[1-9],\d{3} of 1[1-9],\d{3} nodes were deleted", said), said)
 
 
 def test_put_stores_no_dash_by_mistake(t, client, tool):

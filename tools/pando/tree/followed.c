@@ -14,7 +14,7 @@
 static char *record_of(const struct app *a, const char *top)
 {
 	const char *source = a->other.servers;
-	return rt_format(TREE_FOLLOWED "/%08x%s", rt_crc32c(0, source, strlen(source)), top);
+	return rt_format(PAST_FOLLOWED "/%08x%s", rt_crc32c(0, source, strlen(source)), top);
 }
 
 /* For ask_free. It has no children if it failed. */
@@ -64,7 +64,7 @@ void followed_add(struct app *a, const char *top, bool is_first)
 		AUTO(ask_freep) struct ask *root = ask_new_quiet();
 		if (ask_acl(a, root, &a->main, "/") != OK)
 			return;
-		create(a, TREE_FOLLOWED, root->reply->acl);
+		create(a, PAST_FOLLOWED, root->reply->acl);
 		create(a, directory, root->reply->acl);
 	}
 	create(a, path, NULL);
@@ -94,5 +94,5 @@ void followed_forget(struct app *a)
 		(void)pando_delete_async(a->main.client, path, PANDO_ANY_VERSION, 0, ignore, NULL);
 	}
 	remove_node(a, directory);
-	remove_node(a, TREE_FOLLOWED); /* unless another source has a record */
+	remove_node(a, PAST_FOLLOWED); /* unless another source has a record */
 }

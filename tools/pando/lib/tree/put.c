@@ -144,10 +144,10 @@ int put_delete(struct app *a, struct link *l, const struct rt_buf *paths, const 
 	struct deletion d = { rest ?: &(struct put_rest){ 0 }, 0 };
 	struct put *p = put_new(a, l);
 	struct bulk bulk;
-	uint64_t total = 0;
+	uint64_t total = 0, earlier = d.rest->deleted;
 	for (size_t i = 0; i < paths->len; i++)
 		total += paths->p[i] == '\0';
-	bulk_begin(&bulk, a, total, "nodes", "deleted");
+	bulk_begin(&bulk, a, earlier + total, "nodes", "deleted");
 	p->judge = gone;
 	p->own = &d;
 	for (size_t end = paths->len, at = total; at-- > 0;) {
@@ -158,11 +158,10 @@ int put_delete(struct app *a, struct link *l, const struct rt_buf *paths, const 
 			break;
 		put_sent(o, send_delete(o, owners != NULL ? owners[at] : PUT_ANY_OWNER));
 		end = (size_t)(one - (const char *)paths->p);
-		bulk_advance(&bulk, p->done);
+		bulk_advance(&bulk, earlier + p->done);
 	}
 	int r = bulk_drain(&bulk, p, OK);
-	bulk.done = p->done - d.stayed;
-	d.rest->deleted += bulk.done;
+	d.rest->deleted = bulk.done = earlier + p->done - d.stayed;
 	d.rest->is_left = d.stayed > 0;
 	put_free(p);
 	return bulk_end(&bulk, r, "repeat the command to go on%s",

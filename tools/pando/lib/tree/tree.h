@@ -2,17 +2,17 @@
 #ifndef PANDO_TREE_H
 #define PANDO_TREE_H
 
+#include "common/history/past_rule.h"
 #include "common/lock_guard/node_use.h"
 #include "common/text/path.h"
 #include "tools/pando/lib/tree/walk.h"
 
-#define TREE_FOLLOWED "/zookeeper/followed" /* the records of `import --follow` */
 
 /* Whether the node is about its own ensemble, and so is never copied. */
 static inline bool tree_is_own(const char *path)
 {
 	return node_is_ensembles_own(rt_slice_str(path)) ||
-	       path_is_within(rt_slice_str(path), rt_slice_str(TREE_FOLLOWED));
+	       path_is_within(rt_slice_str(path), rt_slice_str(PAST_FOLLOWED));
 }
 #define TREE_ROLES "/zookeeper/access" /* one of those */
 /* There in every tree, and not to be created. */
