@@ -371,8 +371,8 @@ struct walk_options {
 /* Visits call.path and what is below it: parents first, siblings in byte order. Each node is read
  * on its own. Fails the call if the root cannot be read. */
 void call_walk(struct call *call, const struct walk_options *options);
-/* The same for only these subtrees below call.path, none of which is within another. It reorders `tops`, and does not
- * keep them. Each counts as one level below call.path. */
+/* The same for only these subtrees below call.path, none of which is within another. It takes them in the order of
+ * `tops`, which it does not keep. Each counts as one level below call.path. */
 void call_walk_parts(
 	struct call *call, const struct walk_options *options, char **tops, size_t count);
 /* NULL is fine. */

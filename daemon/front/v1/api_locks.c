@@ -294,7 +294,7 @@ static void on_searched(struct call *call)
 static void search_next_subtree(struct call *call)
 {
 	struct locks_call *l = locks_of(call);
-	if (l->subtrees.next < l->subtrees.count && !l->is_cut) {
+	if (l->subtrees.next < l->subtrees.count) {
 		go_to(call, l->subtrees.all[l->subtrees.next++]);
 		call_find_locks(call, on_searched);
 		return;

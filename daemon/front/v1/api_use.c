@@ -196,9 +196,13 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 		else
 			tops[count++] = path;
 	}
+	size_t ephemerals = count;
 	for (size_t i = 0; i < call->keyspaces->count; i++)
 		if (path_is_within(call->keyspaces->all[i].root.path, rt_slice_str(call->path)))
 			tops[count++] = api_text_of(call->keyspaces->all[i].root.path);
+	/* Keyspaces come last in a search for locks, since a large one uses up the limit. */
+	qsort(tops, call->use->wants_only_locks ? ephemerals : count, sizeof *tops,
+		path_order_of_pointers);
 	call->use->skips_durable = true;
 	struct walk_options options = options_of(call->use);
 	call_walk_parts(call, &options, tops, count);
@@ -242,7 +246,7 @@ static void search(struct call *call)
 
 static void read_use(struct call *call, struct api_use use)
 {
-	use.visited = call->use != NULL ? call->use->visited : 0;
+	use.visited = call->use != NULL && !use.wants_only_locks ? call->use->visited : 0;
 	api_use_free(call->use);
 	call->use = rt_alloc(sizeof *call->use);
 	*call->use = use;

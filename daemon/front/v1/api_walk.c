@@ -206,7 +206,6 @@ void call_walk_parts(
 	rt_buf_str(&walk->path, call->path);
 	push_level(walk, walk->path.len);
 	walk->level->more = false;
-	qsort(tops, count, sizeof *tops, path_order_of_pointers);
 	/* One name beyond the limit shows that the walk is incomplete. */
 	for (size_t i = 0; i < count && i <= options->limit; i++)
 		api_put_slice(&walk->level->names,

@@ -15,6 +15,7 @@ import httpapi
 import lock_views
 import pandotest
 from command import DEGRADED, Tool, expect, pando
+from consul_cluster import b64
 from lock_views import CERTAIN, GUESS, NONE, Lock, rows
 from teams import TeamServer
 from zkwire import EPHEMERAL, SEQUENTIAL
@@ -36,7 +37,7 @@ QUEUES = {
     "ZooKeeper's sample": ("x-77-", GUESS, NONE),
     "members": ("member-", GUESS, NONE),
     "bare numbers": ("", GUESS, NONE),
-    "blocks": ("block-", GUESS, GUESS),
+    "blocks": ("block-", GUESS, NONE),
 }
 
 
@@ -257,6 +258,21 @@ def test_a_team_sees_its_own(t):
             t.eq([gauges(text)[name] for name in ("held", "incomplete")], [1, 0], "the metrics")
         t.eq(api.get("/locks/shop?tree").status, 403, "another team's")
         s.run("locks --held-longer 0 /shop", status=NOT_ALLOWED, who=login)
+
+
+@pytest.mark.needs("etcd")
+def test_many_keys_hide_no_lock(t):
+    s = TeamServer(t)
+    with s.server:
+        login = s.team("shop")
+        api = httpapi.Api(s.http.number, login=login)
+        api.put("/locks/shop/job", b"ann", api.session())
+        for batch in itertools.batched(range(10100), 100, strict=True):
+            puts = [{"request_put": {"key": b64(b"/shop/%d" % i)}} for i in batch]
+            t.eq(s.call("kv/txn", login, success=puts).status, 200, "the keys")
+        t.eq([one["path"] for one in api.get("/locks?tree")["locks"]], ["/shop/job"], "in the whole tree")
+        s.run("access close", "closed")
+        t.eq([one["path"] for one in api.get("/locks?tree")["locks"]], ["/shop/job"], "in the team's subtrees")
 
 
 def test_data_that_is_named_like_a_contender(t):
