@@ -661,7 +661,7 @@ static void on_found(struct call *call, struct reply *reply)
 		fail_conflict(call, "place_taken",
 			"this session already holds the lock, or waits for it, under another name",
 			"threads must not share a session: let each acquire with ?ttl=30s and no Pando-Session; "
-			"to repeat a request, send the same body or none");
+			"to repeat a request, send no body");
 		return;
 	}
 	lock->version = own.stat.version;

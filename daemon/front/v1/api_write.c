@@ -14,8 +14,8 @@ struct write_call {
 	bool acl_only, json, plaintext; /* of a PUT */
 	bool stepwise; /* the server could not create the parents, or delete the subtree, at once */
 	bool has_new_owner; /* the walk for a delete has met an ephemeral node that the search for locks has not */
-	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
-	unsigned attempts;
+	bool by_header;              /* its condition is one of HTTP's, which fail with 412 */
+	unsigned attempts, refusals; /* of a recursive delete with a limit */
 	struct write_guard guard;
 	int64_t deadline_ms; /* of call_may_retry */
 	struct api_set set;
@@ -626,7 +626,8 @@ static void on_removed(struct call *call, struct reply *reply)
 	if (reply->err == ZK_OK && reply->op == WIRE_OP_MULTI)
 		reply->err = api_multi_error(reply->body, &index);
 	if (reply->err == ZK_NEW_OWNER ||
-		(reply->err == ZK_NOT_EMPTY && delete_verdict(call).limit != 0)) {
+		(reply->err == ZK_NOT_EMPTY && delete_verdict(call).limit != 0 &&
+			++write->refusals < API_ATTEMPTS)) { /* a race, or else it is too large */
 		check_again(call);
 	} else if (reply->err == ZK_NOT_EMPTY) {
 		write->stepwise = true;
@@ -658,7 +659,9 @@ static void delete_node(struct call *call)
 {
 	const struct write_call *write = write_of(call);
 	struct rt_buf *body = call_body(call);
-	if (write->recursive && write->version == -1 && !write->stepwise) {
+	/* The server takes no write of its own nodes inside a multi. */
+	bool is_system = path_is_within(rt_slice_str(call->path), rt_slice_str("/zookeeper"));
+	if (write->recursive && write->version == -1 && !write->stepwise && !is_system) {
 		api_put_guarded_delete(
 			body, rt_slice_str(call->path), WIRE_TXN_NODES_MAX, delete_verdict(call));
 		api_put_multi_end(body);

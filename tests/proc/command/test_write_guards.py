@@ -357,6 +357,22 @@ def test_a_node_without_an_owner_inherits(t, tool, client):
         t.eq(tool.must("acl", "get", parent + "/x").split(), closed.split(","), acl)
 
 
+@pytest.mark.when(zookeeper=False)
+def test_a_large_subtree_is_not_called_contended(t, server, client):
+    client.must("create", "/wide")
+    for first in range(0, 9000, 1000):
+        client.must("multi", [("create", f"/wide/{i:0500}", b"") for i in range(first, first + 1000)])
+    t.eq(server.api.delete("/nodes/wide?recursive").status, 413, "the status")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_roles_are_deleted_recursively(t):
+    with httpapi.serve(t, {**roles.SETTINGS, "entryLevel": t.options.level}) as server:
+        roles.run_as(t, server.hosts, "access grant app all /app")
+        root = server.api.as_caller("root:secret")
+        t.eq(root.delete("/nodes/zookeeper/access?recursive").status, 204, "the status")
+
+
 @pytest.mark.when(level=13)
 def test_racing_sets_cost_little(t, tool, client):
     t.only_pandod()
