@@ -115,7 +115,7 @@ export class Editor {
   async #write(over, consent) {
     const { base, form, text } = this.#draft, bytes = form.encode(text);
     if (altersSecret(form.text, text)) throw alteredSecret();
-    if (hasOtherSecret(text, form.text + (over?.content.text ?? ''))) throw pastedSecret();
+    if (!consent?.plaintext && hasOtherSecret(text, form.text + (over?.content.text ?? ''))) throw pastedSecret();
     // The server can only compare with a node that exists.
     if (!over && !consent?.plaintext && hasOtherSecret(form.text, text)) throw new Failure({ code: 'encrypted' });
     const json = base.content.isNull && text === '';

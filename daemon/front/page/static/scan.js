@@ -6,6 +6,7 @@ const SUBTREES_MAX = 50;
 const PAGE_NODES = 5000;
 const PAGES_MAX = 4;
 const REST_FACTOR = 20;
+const REST_MS_MAX = 10000;
 const LAST_NAME = '\uffef'; // the highest character that a name can have
 
 /** A function that calls `scan` with its argument, unless it has done so within the period. */
@@ -25,7 +26,8 @@ export function thrifty(scan) {
   return async root => {
     const began = performance.now();
     if (last?.root !== root || began > last.until) {
-      last = { root, found: await scan(root), until: began + REST_FACTOR * (performance.now() - began) };
+      const found = await scan(root), now = performance.now();
+      last = { root, found, until: now + Math.min(REST_FACTOR * (now - began), REST_MS_MAX) };
     }
     return last.found;
   };
