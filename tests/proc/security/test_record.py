@@ -57,7 +57,7 @@ def test_who_got_which_right(t, s):
     t.eq([line.strip() for line in s.run("log -v -n 1 /zookeeper/access").splitlines()[1:]], ["+ grant zoo r /zoo"],
          "log shows only the change")
     s.run("user delete bob")
-    s.run("admin list", "user:bob (no such account)")
+    s.run("admin list", "user:bob: no such account")
     s.run("admin remove bob")
     listed = s.run("history", got, lost, "role zoo (digest:ann:x) got r on /zoo")
     commands = httpapi.Api(s.http.number, "root:secret").get("/history/commands")["commands"]

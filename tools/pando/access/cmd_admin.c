@@ -128,10 +128,10 @@ int admin_list(struct app *a, const struct call *c)
 		if (a->out.json) {
 			js_put_bool(&a->out, "accountMissing", is_gone);
 			js_close(&a->out, '}');
-		} else if (is_gone) {
-			out_str(&a->out, " (no such account)");
 		}
 		js_end(&a->out);
+		if (is_gone && !a->out.json) /* scripts take each line for an identity */
+			app_warn(a, "%s: no such account", all.paths[i]);
 	}
 	policy_draft_done(&roles);
 	return r;
