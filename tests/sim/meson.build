@@ -100,6 +100,10 @@ test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'],
 test('sim swallowed chunk', sim_exe, args: ['--seed', '410017295', '--count', '1'], suite: 'no_asan', timeout: 300)
 # A guarded write that libpando refuses by itself, since the ensemble has no guards yet.
 test('sim unsent guard', sim_exe, args: ['--seed', '152762469', '--count', '1'], suite: 'no_asan', timeout: 300)
+# A replaced process ends while one of its replies is under way.
+test('sim late reply', sim_exe, args: ['--seed', '510000727', '--count', '1'], suite: 'no_asan', timeout: 300)
+# The disks get room while there is no leader.
+test('sim stale refusal', sim_exe, args: ['--seed', '510000378', '--count', '1'], suite: 'no_asan', timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'],
   suite: 'no_asan', timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'no_asan',

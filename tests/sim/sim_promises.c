@@ -30,7 +30,7 @@ void promises_note_reply(struct sim_conn *conn, int32_t xid)
 	if (i == count || x == NULL)
 		return;
 
-	struct check_promise *promise = &x->promises[conn->server->id];
+	struct check_promise *promise = &x->promises[tap->server_id];
 	if (pending[i].sent_us > promise->sent_us)
 		*promise = (struct check_promise){ pending[i].sent_us, tap->starts };
 	memmove(&pending[i], &pending[i + 1], (count - i - 1) * sizeof *pending);

@@ -374,6 +374,7 @@ struct sim_conn *tap_connect(struct sim_client *c, uint32_t server)
 	if (conn == NULL)
 		return NULL;
 	conn->tap.opened_us = c->sim->now_us;
+	conn->tap.server_id = conn->server->id;
 	conn->tap.starts = conn->server->starts;
 	rt_buf_init(&conn->tap.pending, TAP_BYTES);
 	rt_buf_init(&conn->tap.sent, TAP_BYTES);

@@ -13,10 +13,11 @@ struct sim_tap {
 	struct rt_buf received; /* an incomplete frame */
 	struct rt_buf pending;  /* the xid of each unanswered request, and when it was sent */
 	size_t timed_bytes;     /* of `sent`, that are noted there */
-	uint64_t starts;        /* its server's, when the client connected */
-	bool open;              /* the handshake has been answered */
-	bool extended;          /* the connection speaks pando's extension */
-	bool is_read_only;      /* and so its session is not in the model */
+	uint32_t server_id; /* a replaced process takes another while its replies are under way */
+	uint64_t starts;    /* its server's, when the client connected */
+	bool open;          /* the handshake has been answered */
+	bool extended;      /* the connection speaks pando's extension */
+	bool is_read_only;  /* and so its session is not in the model */
 	int64_t session_id;
 	int64_t opened_us;   /* when the client connected */
 	int64_t opened_zxid; /* the model's when the handshake was answered */

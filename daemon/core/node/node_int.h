@@ -417,6 +417,7 @@ void readiness_status(const struct node *n, struct node_status *st);
 /* ---- node_room.c ---- */
 
 struct node_room {
+	uint64_t term; /* the last in which this server has told */
 	bool mine;       /* this server's disk is nearly full */
 	uint64_t others; /* likewise, by place among the members; at the leader */
 	bool refuse;

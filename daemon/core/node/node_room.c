@@ -28,6 +28,10 @@ static void look(struct node *n, bool now)
 	struct node_room *m = &n->room;
 	now = now || m->memory != n->memory.status.verdict.full;
 	m->memory = n->memory.status.verdict.full;
+	if (n->now.has_leader && m->term != n->now.term) { /* the last leader's verdict may be outdated */
+		m->term = n->now.term;
+		now = true;
+	}
 	if (n->leads) {
 		bool refuse = too_few(n);
 		now = now || refuse != m->refuse;
