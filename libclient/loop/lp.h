@@ -186,6 +186,7 @@ struct lp_job {
 	bool probe;  /* ask the server, instead of looking up its name */
 	bool has_succeeded;
 	bool is_account; /* the identity that was accepted is an account's, whose password can be revoked */
+	bool is_foreign; /* it is of another account than `earlier`, so asking again is of no use */
 	char *identity; /* SCHEME:ID, for a probe of whether it accepts that; empty for whether it can write */
 	char *earlier;  /* unless it is empty, the probe also asks whether this identity is of the same account */
 	struct tls_config *tls_config; /* a reference, for the probe */

@@ -152,6 +152,10 @@ bool lp_ask(struct lp_job *job)
 	if (!ask(job, job->identity, &account))
 		return false;
 	job->is_account = account.text[0] != '\0';
-	return *job->earlier == '\0' ||
-	       (ask(job, job->earlier, &earlier) && strcmp(account.text, earlier.text) == 0);
+	if (*job->earlier == '\0')
+		return true;
+	if (!job->is_account || !ask(job, job->earlier, &earlier))
+		return false;
+	job->is_foreign = strcmp(account.text, earlier.text) != 0;
+	return !job->is_foreign;
 }

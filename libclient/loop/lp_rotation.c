@@ -82,7 +82,7 @@ static void prove(struct lp *lp, int64_t now_ms)
 {
 	struct lp_rotation *r = &lp->rotation;
 	bool is_repeated = r->proof != NULL && strcmp(r->proof->identity, lp->identity->value) == 0;
-	if (is_repeated && now_ms < r->retry_ms)
+	if (is_repeated && (now_ms < r->retry_ms || r->proof->is_foreign))
 		return;
 	r->pause_ms = !is_repeated || r->pause_ms == 0 ? LOOK_MS
 		      : r->pause_ms < RETRY_MS_MAX     ? 2 * r->pause_ms

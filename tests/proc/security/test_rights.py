@@ -26,6 +26,7 @@ from ensemble import Ensemble
 from fake_server import Words
 from grpc_wire import Connection, decode, framed
 from logins import SUPER_DIGEST
+from programs import Service
 from proxy import Proxy
 from roles import SETTINGS
 from teams import TeamServer
@@ -413,6 +414,23 @@ def test_a_password_and_a_token_replace_each_other(t):
             s.run("token revoke app one")
             t.ok(" app\n" in s.run("sessions"), "it has moved to the password")
         t.eq(leader.returncode, 0, "its status")
+
+
+def test_an_unknown_token_is_no_successor(t):
+    """The server takes it for a login without an account, which the super user's is too."""
+    s = TeamServer(t, {"4lw.commands.whitelist": "*"})
+    with s.server:
+        file = pathlib.Path(s.server.folder, "auth")
+        file.touch(0o600)
+        file.write_text("digest:root:secret")
+        s.run("create /closed x ip:10.0.0.1:r")
+        with Service([TOOL, "watch", "/closed"], env=environment(s.server, PANDO_AUTH_FILE=str(file))) as watch:
+            t.eventually(lambda: "/closed" in s.watched(), "it watches")
+            file.write_text("digest:token:" + "x" * 30)
+            s.server.restart()
+            t.eventually(lambda: "/closed" in s.watched() or watch.process.poll() is not None, "it is back")
+            s.run("set /closed y")
+            t.eventually(lambda: "changed" in watch.output.text(), "it may still read")
 
 
 class Rationed(Proxy):
