@@ -560,7 +560,7 @@ static void on_subtree_deleted(struct call *call, struct reply *reply)
 	if (err == ZK_OK) {
 		call_set_index(call, reply->zxid);
 		call_answer(call, 204, NULL);
-	} else if (err == ZK_NEW_OWNER) {
+	} else if (err == ZK_NEW_OWNER || (err == ZK_NOT_EMPTY && write_of(call)->refusals > 0)) {
 		check_again(call);
 	} else if (err != ZK_NO_NODE && err != ZK_NOT_EMPTY) {
 		fail_write(write_of(call), err);
