@@ -168,6 +168,6 @@ def drilled(t):
         yield drill.Drill(site, checks)
 
 
-@pytest.mark.parametrize("fault", drill.FAULTS)
+@pytest.mark.parametrize("fault", drill.FAULTS + drill.LOST_RIGHTS)
 def test_drill(t, drilled, fault):
     drilled.survive(t, fault)

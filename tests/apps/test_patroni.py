@@ -66,11 +66,11 @@ class Patroni(Service):
                               capture_output=True, check=False).returncode == 0
 
 
-def store_of(cluster, protocol):
+def store_of(cluster, protocol, login):
     if protocol == "consul":  # without checks, or Consul would end the sessions of an agent that restarts
         return {"consul": {"host": next(iter(cluster)).consul.address, "checks": []}}
     if protocol == "etcd":
-        return {"etcd3": {"hosts": cluster.endpoints}}
+        return {"etcd3": {"hosts": cluster.endpoints, **login}}
     return {"zookeeper": {"hosts": cluster.hosts.split(",")}}
 
 
@@ -100,10 +100,14 @@ def start_pair(stack, scope, store):
 def drilled(t):
     etcd_cluster.need(**{str(BIN / "initdb"): "postgresql"})
     with drill.start(t) as site, contextlib.ExitStack() as stack:
-        yield drill.Drill(site, {"Patroni on " + protocol: start_pair(stack, protocol, store_of(site.cluster, protocol))
-                                 for protocol in site.protocols})
+        login = {}
+        if isinstance(site, drill.Pando):  # without one, a single refusal makes it give up on etcd for good
+            drill.add_account(t, site)
+            login = dict(zip(("username", "password"), drill.LOGIN.split(":"), strict=True))
+        yield drill.Drill(site, {"Patroni on " + name: start_pair(stack, name, store_of(site.cluster, name, login))
+                                 for name in site.protocols})
 
 
-@pytest.mark.parametrize("fault", drill.FAULTS)
+@pytest.mark.parametrize("fault", drill.FAULTS + drill.LOST_RIGHTS)
 def test_drill(t, drilled, fault):
     drilled.survive(t, fault)

@@ -102,6 +102,6 @@ def drilled(t):
         yield drill.Drill(site, {"Spark": check})
 
 
-@pytest.mark.parametrize("fault", drill.FAULTS)
+@pytest.mark.parametrize("fault", drill.FAULTS + drill.LOST_RIGHTS)
 def test_drill(t, drilled, fault):
     drilled.survive(t, fault)

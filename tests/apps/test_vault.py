@@ -107,6 +107,6 @@ def drilled(t):
                             for name in site.protocols})
 
 
-@pytest.mark.parametrize("fault", drill.FAULTS)
+@pytest.mark.parametrize("fault", drill.FAULTS + drill.LOST_RIGHTS)
 def test_drill(t, drilled, fault):
     drilled.survive(t, fault)

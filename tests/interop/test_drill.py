@@ -3,7 +3,7 @@
 
 The programs in drill/ take the servers, a key and perhaps a lock. They print "saw VALUE" when the key changes. A line
 of input has them wait for the lock and print "holding", and the next one has them release it. They print
-"starting again" if their library has given up."""
+"starting again" if their library has given up. LOGIN is empty or NAME:PASSWORD, and SESSION_SECONDS is their timeout."""
 
 import contextlib
 import json
@@ -22,32 +22,33 @@ import etcd_cluster
 import golang
 import jvm
 import pandotest
-import roles
 from consul_cluster import b64
 from programs import Service
 from variants import Variant
 
 HERE = pathlib.Path(__file__).resolve().parent
 
-OPTIONS = {"outage": 20}  # without a quorum
+OPTIONS = {"outage": 20, "logs_in": False, "session_s": 120}  # the outage is of the quorum
 pytestmark = pytest.mark.needs("etcd")
 VARIANTS = [
     Variant("full", pytest.mark.apps),
     Variant("plain", pytest.mark.long, pytest.mark.interop, outage=6.0),
+    Variant("login", pytest.mark.apps, outage=6.0, logs_in=True, session_s=40),
     Variant("etcd", pytest.mark.apps, etcd=True),
     Variant("consul", pytest.mark.apps, consul=True),
     Variant("zookeeper", pytest.mark.apps, zookeeper=True),
 ]
 ZK_WATCHER = built.target("tests/interop/zk_watcher")
 
-RIGHTS_WORDS = [drill.word_of(fault) for fault in drill.LOST_RIGHTS]
+PASSWORD_WORD = drill.word_of(drill.a_revoked_password)
+RIGHTS_WORDS = [*map(drill.word_of, drill.LOST_RIGHTS), PASSWORD_WORD]
 PYTHON = [sys.executable, "-B", HERE / "drill/clients.py"]
 
 
 class Program(Service):
-    def __init__(self, command):
+    def __init__(self, command, **variables):
         environment = {key: value for key, value in etcd_cluster.environment().items() if not key.startswith("CONSUL")}
-        super().__init__(command, stdin=subprocess.PIPE, env=environment, bufsize=0)
+        super().__init__(command, stdin=subprocess.PIPE, env=environment | variables, bufsize=0)
 
     def tell(self, line=""):
         self.process.stdin.write(line.encode() + b"\n")
@@ -63,12 +64,15 @@ class Program(Service):
 class Clients:
     """Each public method starts programs, and returns their check."""
 
-    def __init__(self, site, stack, protocol):
+    def __init__(self, site, stack, protocol, options):
         self.site, self.stack, self.protocol = site, stack, protocol
+        self.login, self.session_s = drill.LOGIN if options.logs_in else "", options.session_s
+        # After which a library may give up: ZooKeeper's only with its session.
+        self.excuses = [PASSWORD_WORD] if protocol == "zookeeper" else RIGHTS_WORDS
         self.unseen = {}  # the value that each key got while its watchers could not read it
 
     def _start(self, command):
-        return self.stack.enter_context(Program(command))
+        return self.stack.enter_context(Program(command, LOGIN=self.login, SESSION_SECONDS=str(self.session_s)))
 
     def _ask_etcd(self, call, **keys):
         body = json.dumps({name: b64(key.encode()) for name, key in keys.items()})
@@ -110,7 +114,11 @@ class Clients:
     def watcher(self, key, command):
         self._add_key(key)
         program = self._start([*command, key])
-        return lambda word: self._show(key, word, [program])
+
+        def check(word):
+            self._show(key, word, [program])
+            assert word in self.excuses or not program.count("starting again"), "it has given up"
+        return check
 
     def contenders(self, key, command):
         lock = "/lock-" + key[1:]
@@ -131,7 +139,7 @@ class Clients:
         def check(word):
             holder, waiter = pair
             self._show(key, word, pair)
-            assert word in RIGHTS_WORDS or not any(one.count("starting again") for one in pair), "it has given up"
+            assert word in self.excuses or not any(one.count("starting again") for one in pair), "it has given up"
             if word not in released_at:
                 release(word)
             turns[waiter] += 1
@@ -142,13 +150,18 @@ class Clients:
         return check
 
     def zkcli(self):
-        shell = self._start(jvm.zkcli("-server", self.site.cluster.hosts, "-timeout", 120000))
+        shell = self._start(jvm.zkcli("-server", self.site.cluster.hosts, "-timeout", 1000 * self.session_s))
+
+        def log_in():
+            if self.login:
+                shell.tell(f"addauth digest '{self.login}'")
 
         def watch(path):
             self.site.put(self.protocol, path, "watching " + path)
             shell.tell("get -w " + path)
             shell.wait_for("watching " + path)
             return path
+        log_in()
         watched = [watch("/zkcli")]
 
         def change(word):
@@ -158,7 +171,12 @@ class Clients:
         def check(word):
             if word not in RIGHTS_WORDS:
                 change(word)
-            shell.wait_for("NodeDataChanged path:" + watched[-1])
+            if word == PASSWORD_WORD:
+                shell.wait_for("state:Expired")
+                shell.tell("connect")
+                log_in()
+            else:
+                shell.wait_for("NodeDataChanged path:" + watched[-1])
             watched.append(watch("/zkcli-" + word))
         return check
 
@@ -183,14 +201,17 @@ def consul_checks(clients, cluster, folder):
             for n, member in enumerate(cluster, 1)}
 
 
-def attached_checks(site, stack):
+def attached_checks(site, stack, options):
     target = attached.Target(site.cluster.hosts if site.speaks("zookeeper") else None,
-                             site.cluster.endpoints if site.speaks("etcd") else None, timeout_s=120)
+                             site.cluster.endpoints if site.speaks("etcd") else None,
+                             login=drill.LOGIN if options.logs_in else None, timeout_s=options.session_s)
     if not target.servers and not target.etcd:
         return {}
     apps = stack.enter_context(attached.Applications(target))
 
     def check(word):
+        if word == PASSWORD_WORD:  # kazoo and Curator stop for good when a login is refused
+            apps.hand_out_credentials()
         # A leader exits when its fence cannot be read, so any leader will do.
         apps.check(word, sessions_end=word in RIGHTS_WORDS)
         # etcd also ends the watch in a restart.
@@ -207,11 +228,13 @@ def drilled(t):
     if not os.path.exists(ZK_WATCHER):
         pandotest.skip("the drill needs the package libzookeeper-mt-dev")
     makers = {"zookeeper": zookeeper_checks, "etcd": etcd_checks, "consul": consul_checks}
-    with (drill.start(t, roles.SETTINGS) as site, tempfile.TemporaryDirectory() as folder,
+    with (drill.start(t) as site, tempfile.TemporaryDirectory() as folder,
           contextlib.ExitStack() as stack):
-        checks = attached_checks(site, stack)
+        if t.options.logs_in:
+            drill.add_account(t, site)
+        checks = attached_checks(site, stack, t.options)
         for protocol in site.protocols:
-            checks.update(makers[protocol](Clients(site, stack, protocol), site.cluster, folder))
+            checks.update(makers[protocol](Clients(site, stack, protocol, t.options), site.cluster, folder))
         yield drill.Drill(site, checks)
 
 
@@ -223,6 +246,10 @@ def test_drill(t, drilled, fault):
 @pytest.mark.parametrize("fault", drill.LOST_RIGHTS)
 def test_lost_right(t, drilled, fault):
     """Meanwhile each key changes, and each holder releases its lock."""
-    if not isinstance(drilled.site, drill.Pando):
-        pytest.skip("ZooKeeper never sends the events that it has withheld, and the others have no anonymous role")
     drilled.survive(t, fault)
+
+
+@pytest.mark.when(logs_in=True)
+def test_lost_password(t, drilled):
+    """The same. Only the attached writer and caches, which have no supervisor, are restarted by hand."""
+    drilled.survive(t, drill.a_revoked_password)

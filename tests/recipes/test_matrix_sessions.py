@@ -32,6 +32,7 @@ CYCLE = built.target("tests/recipes/recipes_cycle")
 STATUSES = {0: "OK", 3: "NO_NODE", 7: "NO_AUTH", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended",
             128 + signal.SIGTERM: "ended", -signal.SIGKILL: "killed", 128 + signal.SIGKILL: "job stopped"}
 NUMBERS = itertools.count()
+PASSWORDS, PASSWORDS_LOCK, REVOKED = {}, threading.Lock(), []
 
 
 class Run(proxy.Proxy):
@@ -41,7 +42,7 @@ class Run(proxy.Proxy):
         super().__init__(server.address)
         self.server, self.path, self.lines, self.misfortune, self.nth = server, path, lines, misfortune, nth
         self.requests, self.session, self.process, self.doomed_xid = 0, None, None, None
-        self.starting, self.before_reply = threading.Lock(), {}
+        self.starting, self.striking, self.before_reply = threading.Lock(), threading.Lock(), {}
 
     def _to_server(self, client, server):
         with contextlib.suppress(OSError):
@@ -50,7 +51,8 @@ class Run(proxy.Proxy):
                     with self.starting:
                         self.requests += 1
                     if self.requests == self.nth:
-                        self.misfortune(self, frame[:4])
+                        with self.striking:
+                            self.misfortune(self, frame[:4])
                 server.sendall(zkwire.frame(frame))
             server.shutdown(2)
 
@@ -70,9 +72,12 @@ class Run(proxy.Proxy):
             client.shutdown(2)
 
     def end_session(self, session):
+        """Whether it could still be resumed."""
         with contextlib.suppress(zkwire.Closed), zkwire.Client(self.server.address, **session) as thief:
             if thief.session.timeout > 0:
                 thief.close_session()
+                return True
+        return False
 
     def result(self):
         for line in self.lines(self.hosts, self.path):
@@ -145,12 +150,30 @@ def acls_closed_and_opened_again(run, xid):
     run.before_reply[xid] = lambda: set_all(zkwire.ALL)
 
 
-LOST_RIGHTS = a_role_unbound_and_bound_again, acls_closed_and_opened_again
+def store_passwords(server, name, password):
+    """Without the command, whose hashes take a good part of a second each."""
+    with PASSWORDS_LOCK:
+        PASSWORDS[name] = password
+        accounts.store(server, *(line for user, secret in sorted(PASSWORDS.items())
+                                 for line in (f"user {user} 1", accounts.password(user + secret))))
+
+
+def a_password_revoked_and_set_again(run, _):
+    session = run.session
+    for password in "other", "right":
+        store_passwords(run.server, run.path.split("/")[1], password)
+    if not run.end_session(session):  # this saves the wait for its timeout
+        REVOKED.append(pando(run.server, "--auth", roles.ROOT, "sessions", "--now", "--end", hex(session["session"])))
+
+
+LOST_RIGHTS = a_role_unbound_and_bound_again, acls_closed_and_opened_again, a_password_revoked_and_set_again
 
 
 def allowed(misfortune, is_zookeeper):
     if misfortune in (a_lost_reply, a_lost_request):
         return {"OK", "UNKNOWN"} if is_zookeeper else {"OK"}  # pandod tells what became of a write
+    if misfortune is a_password_revoked_and_set_again:
+        return allowed(an_expiry, is_zookeeper) | {"NO_AUTH", "AUTH_FAILED"}
     if misfortune in (an_expiry, an_expiry_while_stopped):
         return {"OK", "UNKNOWN", "SESSION_EXPIRED", "job stopped"}
     if misfortune in LOST_RIGHTS:
@@ -169,6 +192,11 @@ def effects(client, recipe, path):
     return len(client.call("children", path + "/history").value or ()) if recipe == "settings" else None
 
 
+def logged_in(lines, login):
+    return lambda hosts, path: [[TOOL, "--auth", "digest:" + login, *line[1:]] if line[0] == TOOL else [*line, login]
+                                for line in lines(hosts, path)]
+
+
 def cell(t, server, recipe, lines, misfortune, nth):
     """Whether the cycle had that many requests."""
     path = "/cell%d/it" % next(NUMBERS)
@@ -176,10 +204,14 @@ def cell(t, server, recipe, lines, misfortune, nth):
         role = path.split("/")[1]
         for line in f"create /{role}", f"access grant {role} all /{role}", f"access bind {role} world:anyone":
             roles.run_as(t, server.hosts, line)
+    if misfortune is a_password_revoked_and_set_again:
+        store_passwords(server, role, "right")
+        lines = logged_in(lines, f"{role}:{role}right")
     name = f"{recipe}: {lines(server.hosts, path)[0][0].split('/')[-1]}, request {nth}"
     with Run(server, path, lines, misfortune, nth) as run, server.client() as judge:
         result = run.result()
-        t.ok(result in allowed(misfortune, t.real), f"{name}: {result}")
+        with run.striking:  # the client may have given up before the misfortune is over
+            t.ok(result in allowed(misfortune, t.real), f"{name}: {result}")
         t.ok(run.requests <= REQUESTS_MAX, f"{name}: {run.requests} requests")
         is_command = run.process.args[0] == TOOL
         # Freeing a registration does not wait, so a client that then has no connection leaves it to the timeout.
@@ -217,6 +249,8 @@ def test_a_right_that_comes_back(t, misfortune):
     with t.server({**roles.SETTINGS, "maxClientCnxns": 0}) as server:
         roles.confine_ann(t, server.hosts)
         column(t, server, misfortune)
+    if misfortune is a_password_revoked_and_set_again:
+        t.ok(sum(status == 0 for status, _ in REVOKED) >= len(IN_C), "the revocations have hit sessions")
 
 
 def column(t, server, misfortune):

@@ -7,6 +7,8 @@ import sys
 import threading
 import time
 
+LOGIN = os.environ["LOGIN"]
+
 
 def say(*words):
     sys.stdout.write(" ".join(words) + "\n")
@@ -25,10 +27,12 @@ def use_etcd3(endpoint, key):
     os.environ["PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION"] = "python"  # see python_etcd3.py
     import etcd3
     import grpc
-    revision = None
+    login, revision = dict(zip(("user", "password"), LOGIN.split(":"))) if LOGIN else {}, None
     while True:
         try:
-            with etcd3.client(*endpoint.split(":"), timeout=10) as client:
+            with etcd3.client(*endpoint.split(":"), timeout=10, **login) as client:
+                # gRPC refuses these without TLS; the token is in the metadata too
+                client.call_credentials = client.watcher._credentials = None
                 if revision is None:
                     first = client.get_response(key)
                     revision = first.header.revision
@@ -52,8 +56,11 @@ def use_consul(address, key, path):
             except (OSError, consul.ConsulException):
                 time.sleep(0.5)
 
+    def connect():
+        return consul.Consul(*address.split(":"), token=LOGIN or None)
+
     def entries(name):
-        reader, index = consul.Consul(*address.split(":")), None
+        reader, index = connect(), None
         while True:
             index, entry = persist(reader.kv.get, name, index=index, wait="10m")
             yield entry
@@ -63,7 +70,7 @@ def use_consul(address, key, path):
             say("saw", entry["Value"].decode())
 
     threading.Thread(target=watch, daemon=True).start()
-    client, lock = consul.Consul(*address.split(":")), path[1:]
+    client, lock = connect(), path[1:]
     session = client.session.create(ttl=600, checks=[])
     contend(lambda: any(persist(client.kv.put, lock, "", acquire=session) for _ in entries(lock)),
             lambda: persist(client.kv.put, lock, "", release=session))

@@ -1,5 +1,5 @@
-// etcd's Go client in the drill; test_drill.py describes its input and output. Only a lost right may make it
-// repeat anything.
+// etcd's Go client in the drill; test_drill.py describes its input and output. Only a lost right or password
+// may make it repeat anything.
 package main
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -36,9 +37,13 @@ func watch(changes clientv3.WatchChan) {
 
 func main() {
 	ctx, key := context.Background(), os.Args[2]
-	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Args[1], ",")})
+	config := clientv3.Config{Endpoints: strings.Split(os.Args[1], ",")}
+	config.Username, config.Password, _ = strings.Cut(os.Getenv("LOGIN"), ":")
+	client, err := clientv3.New(config)
 	check(err)
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(120))
+	ttl, err := strconv.Atoi(os.Getenv("SESSION_SECONDS"))
+	check(err)
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(ttl))
 	check(err)
 	go func() {
 		for ; ; again() {
@@ -63,6 +68,8 @@ func main() {
 		}
 		fmt.Println("holding")
 		input.Scan()
-		check(mutex.Unlock(ctx))
+		for mutex.Unlock(ctx) != nil {
+			again()
+		}
 	}
 }

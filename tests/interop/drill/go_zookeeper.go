@@ -12,19 +12,28 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// The library fails calls while it has no connection.
+// The library fails calls while it has no connection. After an expiry it starts another session.
 func persist(call func() error) {
 	for err := call(); err != nil; err = call() {
-		if err != zk.ErrNoServer && err != zk.ErrConnectionClosed {
+		if err == zk.ErrSessionExpired {
+			fmt.Println("starting again")
+		} else if err != zk.ErrNoServer && err != zk.ErrConnectionClosed {
 			log.Fatal(err)
 		}
 	}
 }
 
 func main() {
-	conn, _, err := zk.Connect(strings.Split(os.Args[1], ","), 2*time.Minute)
+	timeout, err := time.ParseDuration(os.Getenv("SESSION_SECONDS") + "s")
 	if err != nil {
 		log.Fatal(err)
+	}
+	conn, _, err := zk.Connect(strings.Split(os.Args[1], ","), timeout)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if login := os.Getenv("LOGIN"); login != "" {
+		persist(func() error { return conn.AddAuth("digest", []byte(login)) })
 	}
 	go func() {
 		for {

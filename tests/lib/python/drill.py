@@ -8,7 +8,8 @@
 That is a fixture, and the test calls its `survive` with each of FAULTS.
 
 The faults are a rolling restart, a wiped member, a follower whose disk hangs, and 20 seconds without a quorum. On
-pando, LOST_RIGHTS also take the right to read from everybody, and give it back.
+pando, LOST_RIGHTS also take the right to read from everybody, and give it back. So does a_revoked_password with the
+password of clients that use LOGIN.
 tests/interop/test_drill.py drills the attached applications and the other libraries and shells, and tests/apps the
 larger applications. With --zookeeper, --etcd or --consul, the real server is the control. application.py adds a load,
 and takes deployments through a killed leader, a rolling upgrade and a move from ZooKeeper.
@@ -42,6 +43,7 @@ from pandotest import Pandod, wait_until
 PATIENCE = 120
 HANG_S = 6  # pando sends the member's clients away after 4
 UNREADABLE_S = 2
+LOGIN = "drill:the password"
 
 
 def persist(call, what):
@@ -158,7 +160,8 @@ class Consul(GoServers):
 
 @contextlib.contextmanager
 def start(t, settings=None):
-    """The site that the options ask for. The settings are for pando and ZooKeeper."""
+    """The site that the options ask for. The settings are for pando and ZooKeeper, beside a super user's."""
+    settings = roles.SETTINGS | (settings or {})
     with contextlib.ExitStack() as stack:
         if t.options.etcd or t.options.consul:
             etcd_cluster.need(strace="strace")
@@ -289,7 +292,6 @@ def _take_unseen_steps(site, fault):
 
 
 def a_role_that_loses_a_right(t, site):
-    """It needs roles.SETTINGS, as the next one does."""
     with accounts.client(site.leader(), "root:secret") as root:
         for line in "grant all rwcda /", "bind all world:anyone", "mode enforce", "revoke all r /":
             roles.run_as(t, site.cluster.hosts, "access " + line)
@@ -314,6 +316,26 @@ def acls_that_lose_a_right(t, site):
 LOST_RIGHTS = a_role_that_loses_a_right, acls_that_lose_a_right
 
 
+def _with_password(t, site, command):
+    name, password = LOGIN.split(":")
+    with tempfile.NamedTemporaryFile("w", prefix="pando-test-") as file:
+        print(password, file=file, flush=True)
+        roles.run_as(t, site.cluster.hosts, f"user {command} --file {file.name} {name}")
+    site.cluster.wait_whole()
+
+
+def add_account(t, site):
+    """That of LOGIN."""
+    _with_password(t, site, "add")
+
+
+def a_revoked_password(t, site):
+    """It ends the sessions of ZooKeeper's clients, whose nodes stay for their timeout."""
+    roles.run_as(t, site.cluster.hosts, "user passwd --generate " + LOGIN.split(":")[0])
+    _take_unseen_steps(site, a_revoked_password)
+    _with_password(t, site, "passwd")
+
+
 class Drill:
     """`checks` are by the names of their clients. One that has failed is left out from then on."""
 
@@ -321,6 +343,8 @@ class Drill:
         self.site, self.checks = site, dict(checks)
 
     def survive(self, t, fault):
+        if fault in LOST_RIGHTS and not isinstance(self.site, Pando):
+            t.skip("ZooKeeper never sends the events that it has withheld, and the others have no anonymous role")
         fault(t, self.site)
         with concurrent.futures.ThreadPoolExecutor(max(len(self.checks), 1)) as pool:
             outcomes = {name: pool.submit(check, word_of(fault)) for name, check in self.checks.items()}
