@@ -47,9 +47,12 @@ def minimal_root():
     root = cached("minimal", functools.partial(call, "unshare", "--mount", "debootstrap", "--variant=minbase",
                                                "bookworm"))
     settings = subprocess.check_output(["apt-config", "dump", "--no-empty", "Acquire"], text=True)
-    file = root / "etc/apt/apt.conf.d/downloads"
-    if not file.exists() or file.read_text() != settings:
-        file.write_text(settings)
+    # debootstrap leaves out the suite that has clang 22.
+    security = (root / "etc/apt/sources.list").read_text().replace(" bookworm ", "-security bookworm-security ")
+    for name, text in ("apt.conf.d/downloads", settings), ("sources.list.d/security.list", security):
+        file = root / "etc/apt" / name
+        if not file.exists() or file.read_text() != text:
+            file.write_text(text)
     return root
 
 
