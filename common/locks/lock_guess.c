@@ -46,9 +46,8 @@ enum lock_guess lock_classify(struct lock_node node)
 		return node.is_ephemeral ? LOCK_GUESS_NAME : LOCK_NONE;
 	/* Only kazoo's Lock can be asked for a persistent node. */
 	bool may_be_persistent = place.family == RC_KAZOO;
-	if (is_longer_word(name))
-		return node.is_ephemeral ? LOCK_GUESS_NAME : LOCK_NONE;
-	return node.is_ephemeral || may_be_persistent ? LOCK_CERTAIN : LOCK_GUESS_NAME;
+	return (node.is_ephemeral || may_be_persistent) && !is_longer_word(name) ? LOCK_CERTAIN
+										 : LOCK_GUESS_NAME;
 }
 
 enum lock_guess lock_classify_listed(const char *path, bool is_ephemeral)

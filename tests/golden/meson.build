@@ -20,7 +20,7 @@ foreach name : [
   'giving_way', 'old_term', 'old_term_committed',
   'outside_of_its_configuration', 'partitioned_server', 'reads', 'reads_of_an_earlier_life', 'slow_disks',
   'resync_is_durable', 'rotten_log', 'slow_follower', 'spoilt_state',
-  'state_over_entries', 'strange_messages', 'stuck_disk', 'votes', 'windows',
+  'state_over_entries', 'strange_messages', 'stuck_disk', 'unsynced_vote', 'votes', 'windows',
 ]
   test('golden raft ' + name, golden_raft_exe, args: files('raft' / name + '.txt'), suite: 'quick', timeout: 60)
 endforeach

@@ -75,6 +75,12 @@ bool follow(struct raft *r, uint32_t leader)
 		strange(r, "two leaders in one term");
 		return false;
 	}
+	/* Nobody has heard of that vote (E1). In one batch with this leader's entry, it would pass for the log of a
+	 * standalone server, which restarts as the sole voter (data_members.h). */
+	if (r->role == RAFT_CANDIDATE && r->vote_waits) {
+		r->hs.vote = leader + 1;
+		r->hs_dirty = true;
+	}
 	if (r->role != RAFT_FOLLOWER)
 		become_follower(r, r->hs.term);
 	if (!r->has_leader)
