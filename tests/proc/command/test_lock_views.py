@@ -37,7 +37,7 @@ QUEUES = {
     "ZooKeeper's sample": ("x-77-", GUESS, NONE),
     "members": ("member-", GUESS, NONE),
     "bare numbers": ("", GUESS, NONE),
-    "blocks": ("block-", GUESS, NONE),
+    "blocks": ("block-", GUESS, GUESS),
 }
 
 
