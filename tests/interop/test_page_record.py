@@ -178,7 +178,7 @@ def test_secrets_stay_in_their_place(t, page, s):
     page.edit(secret)
     page.click("button", "Save")
     page.find(".editor .problem", "decrypts only at the place")
-    page.find(".editor .override button", "encrypted for this name")
+    page.find(".editor .override button", "encrypted for this place")
     discard(page)
     t.eq(s.api.get("/nodes" + LAYER)["data"], stored, "the layer")
 

@@ -92,7 +92,7 @@ export const pastedSecret = () => Object.assign(
   refusal('a secret decrypts only at the place for which it was encrypted',
     'encrypt the value for this one with pando set --encrypt, or in a layer with pando config set --encrypt; '
     + 'if it belongs here, confirm that in the editor of the node'),
-  { code: 'secret_moved' });
+  { code: 'secret_pasted' });
 
 /** The text without the characters of its secrets, which mean nothing to a reader. */
 export const withoutSecrets = text => text.replace(new RegExp(SECRET, 'g'), (_, key, label) => labelOf(key, label));

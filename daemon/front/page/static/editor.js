@@ -11,6 +11,7 @@ import { offerUndo } from './undo.js';
 const OVERRIDES = {
   encrypted: ['Save as plain text', { plaintext: true }],
   secret_moved: ['It was encrypted for this name', { plaintext: true }],
+  secret_pasted: ['It was encrypted for this place', { plaintext: true }],
   no_parent: ['Create it with empty parents', { parents: true }],
 };
 
