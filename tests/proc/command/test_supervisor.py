@@ -473,7 +473,7 @@ def test_a_step_that_fails_leaves_no_work_behind(t, server):
 
 @pytest.mark.usefixtures("as_root", "exit_info")
 def test_a_server_that_su_has_left_is_a_daemon(t, server):
-    start = "nohup sh -c 'echo $$; exec sleep 10000' & read x"
+    start = "nohup sh -c 'echo $$; exec sleep 10000' & read x; true"
     for lacks in "", "pidfd-info":
         with Holder(server, "lock", "--grace", "100ms", "/started", "--", "sh", "-c", f'echo $$; {SU} "$0"; false',
                     start, prefix=lacking(lacks)) as holder:

@@ -121,7 +121,7 @@ static int run_job(struct run *r, const struct job_command *command)
 	if (r->job.core.holder.was_cut_short && s->status == 0)
 		app_warn(a,
 			"the signal also reached a step of the command, so the item counts as unfinished; "
-			"to let it finish, signal pando alone, as with systemd's KillMode=mixed");
+			"to let it finish, signal only this process, as with systemd's KillMode=mixed");
 	return job_status(&r->job.core);
 }
 
