@@ -1,7 +1,6 @@
 """Debian's root file systems and pando's packages, in a cache that tests share. An entry does not change once made."""
 
 import fcntl
-import functools
 import hashlib
 import os
 import pathlib
@@ -44,15 +43,18 @@ def digest(data):
 
 def minimal_root():
     """Debian 12 as in its image, with this system's settings for downloads."""
-    root = cached("minimal", functools.partial(call, "unshare", "--mount", "debootstrap", "--variant=minbase",
-                                               "bookworm"))
+    def fill(root):
+        call("unshare", "--mount", "debootstrap", "--variant=minbase", "bookworm", root)
+        sources = root / "etc/apt/sources.list"
+        main = sources.read_text()
+        sources.write_text(main + main.replace(" bookworm ", "-security bookworm-security "))  # for clang 22
+        apt(root, "clean")
+
+    root = cached("minimal-secure", fill)
     settings = subprocess.check_output(["apt-config", "dump", "--no-empty", "Acquire"], text=True)
-    # debootstrap leaves out the suite that has clang 22.
-    security = (root / "etc/apt/sources.list").read_text().replace(" bookworm ", "-security bookworm-security ")
-    for name, text in ("apt.conf.d/downloads", settings), ("sources.list.d/security.list", security):
-        file = root / "etc/apt" / name
-        if not file.exists() or file.read_text() != text:
-            file.write_text(text)
+    file = root / "etc/apt/apt.conf.d/downloads"
+    if not file.exists() or file.read_text() != settings:
+        file.write_text(settings)
     return root
 
 
@@ -71,7 +73,7 @@ def server_root(packages):
         no_services = root / "usr/sbin/policy-rc.d"
         no_services.write_text("#!/bin/sh\nexit 101\n")
         no_services.chmod(0o755)
-        apt(root, "update")
+        apt(root, "-o Acquire::GzipIndexes=false update")
         apt(root, f"install --no-install-recommends {INSTALLED}")
         no_services.unlink()
         call("systemctl", f"--root={root}", "mask", "apt-daily.timer", "apt-daily-upgrade.timer")
