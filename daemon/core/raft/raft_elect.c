@@ -4,7 +4,8 @@
  *        ^                                              |                                          |
  *        +---- a newer term, or this term's leader -----+------------------------------------------+-- votes --> LEADER
  *
- * E1  one vote a term, durable before anybody hears of it, the candidate's own before it counts
+ * E1  one vote a term, durable before anybody hears of it, the candidate's own before it counts; only a vote that
+ *     nobody has heard of may change
  * E2  a vote goes only to a log that is not behind (3.6.1), whoever the newest configuration says the voter or the
  *     candidate is: it may not be committed, and be needed for just that
  * E3  who hears from a leader helps nobody against it (4.2.3, 9.6), unless the leader wants it

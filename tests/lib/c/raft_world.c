@@ -122,8 +122,9 @@ static void disk_write(
 {
 	if (x->hard_state_dirty) {
 		ASSERT(x->hard_state.term >= s->hard_state.term);
+		bool is_private = s->hard_state.vote == s->id + 1 && s->asked_term != s->hard_state.term;
 		ASSERT(x->hard_state.term > s->hard_state.term || s->hard_state.vote == 0 ||
-			x->hard_state.vote == s->hard_state.vote);
+			x->hard_state.vote == s->hard_state.vote || is_private);
 		s->hard_state = x->hard_state;
 		s->damaged = s->damaged && s->hard_state.mend_index == 0;
 	}
@@ -280,11 +281,22 @@ static void send(struct world *w, struct world_message *m)
 		rt_list_append(&w->net, &m->link);
 }
 
+static void note_campaign(struct world_server *s, struct rt_slice message)
+{
+	struct rt_reader r = rt_reader_of(message.p, message.len);
+	struct peer_header h;
+	struct peer_vote m;
+	if (peer_header_decode(&r, &h) == 0 && h.kind == PEER_MESSAGE_VOTE &&
+		peer_vote_decode(&r, &m) == 0 && !m.pre)
+		s->asked_term = h.term;
+}
+
 static void take_messages(struct world *w, struct world_server *s, const struct raft_effects *fx)
 {
 	for (uint32_t i = 0; i < fx->message_count; i++) {
 		const struct raft_message *from = &fx->messages[i];
 		check_read_index(w, from->bytes);
+		note_campaign(s, from->bytes);
 		struct world_message *m = rt_alloc(sizeof *m + from->bytes.len);
 		*m = (struct world_message){
 			.from = s->id, .to = from->to, .len = from->bytes.len

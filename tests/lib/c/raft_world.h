@@ -69,6 +69,7 @@ struct world_server {
 	uint32_t id;
 	struct raft *raft; /* NULL: down */
 	bool exists;
+	uint64_t asked_term; /* the last in which it has asked for votes */
 
 	/* the disk */
 	bool damaged; /* until the hard state says so */
