@@ -1,7 +1,6 @@
 /* Questions to a server on a connection of their own. They block, and so run in a job's thread. */
 #include <errno.h>
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -11,7 +10,7 @@
 
 enum { PATIENCE_MS = 5000, FRAME_BYTES = 16 << 10, SESSION_MS = 10000 };
 
-/* Empty for none. */
+/* Starts zeroed, which stands for none. */
 struct account_name {
 	char text[256];
 };
@@ -84,9 +83,9 @@ static bool ask_account(const struct spare *c, uint8_t frame[FRAME_BYTES], struc
 	for (int32_t i = 0; i < who.client_info.count; i++) {
 		struct wire_client_info one;
 		if (wire_client_info_decode(&list, &one) == 0 &&
-			rt_slice_is(one.auth_scheme, ACCOUNT_SCHEME))
-			(void)snprintf(ret->text, sizeof ret->text, "%.*s", (int)one.user.len,
-				(const char *)one.user.p);
+			rt_slice_is(one.auth_scheme, ACCOUNT_SCHEME) &&
+			one.user.len < sizeof ret->text)
+			memcpy(ret->text, one.user.p, one.user.len);
 	}
 	return true;
 }

@@ -3,7 +3,7 @@
 
 The programs in drill/ take the servers, a key and perhaps a lock. They print "saw VALUE" when the key changes. A line
 of input has them wait for the lock and print "holding", and the next one has them release it. They print
-"starting again" if their library has given up. LOGIN is empty or NAME:PASSWORD, and SESSION_SECONDS is their timeout."""
+"starting again" if their library has given up. LOGIN is empty or NAME:PASSWORD, and SESSION_SECONDS their timeout."""
 
 import contextlib
 import json

@@ -17,7 +17,7 @@
 
 static const uint8_t ensemble_id[16] = { 9 };
 static uint32_t campaigns[2], applications[2]; /* sent to servers 0 and 1 */
-static uint32_t room_reports[2];
+static uint32_t space_reports[2];
 static uint32_t priorities[2]; /* that they send while this one leads */
 
 static struct node_status status(void)
@@ -34,7 +34,7 @@ static void event(struct node_event ev)
 		campaigns[fx.messages[i].to] += fx.messages[i].bytes.p[0] == PEER_MESSAGE_CAMPAIGN;
 		applications[fx.messages[i].to] += fx.messages[i].bytes.p[0] ==
 						   PEER_MESSAGE_PRIORITY;
-		room_reports[fx.messages[i].to] += fx.messages[i].bytes.p[0] == PEER_MESSAGE_ROOM;
+		space_reports[fx.messages[i].to] += fx.messages[i].bytes.p[0] == PEER_MESSAGE_ROOM;
 	}
 }
 
@@ -226,13 +226,13 @@ TEST(test_voter_applies_after_a_delay_that_doubles_when_it_fails)
 }
 
 /* Or the last leader's verdict on the disks would refuse writes for another second. */
-TEST(test_each_term_begins_with_a_report_of_room)
+TEST(test_each_term_begins_with_a_report_of_disk_space)
 {
 	become_leader(0);
 	for (uint64_t term = 2; term < 6; term++) {
-		room_reports[1] = 0;
+		space_reports[1] = 0;
 		follow_for(term, STEP_MS);
-		ck_assert_uint_eq(room_reports[1], 1);
+		ck_assert_uint_eq(space_reports[1], 1);
 	}
 }
 
