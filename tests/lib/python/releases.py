@@ -43,13 +43,20 @@ def build(version):
     return str(program)
 
 
-def tool(t, version=LAST):
-    """The path of that release's command, for a test case as with pandod."""
-    directory = pathlib.Path(pandod(t, version)).parents[1]
+def build_tool(version):
+    """The same for that release's command."""
+    if build(version) is None:
+        return None
+    directory = CACHE / version / "build"
     with open(CACHE / f"{version}.lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         subprocess.run(["ninja", "-C", directory, "--quiet", "tools/pando"], stdout=sys.stderr, check=True)
     return str(directory / "tools/pando")
+
+
+def tool(t, version=LAST):
+    """The path of that release's command, for a test case as with pandod."""
+    return pandod(t, version) and build_tool(version)
 
 
 def pandod(t, version=LAST):
