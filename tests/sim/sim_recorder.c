@@ -61,7 +61,9 @@ static void tap_begin(void *arg, const struct state *view, int64_t time_ms)
 {
 	struct sim_recorder *r = arg;
 	int64_t zxid = state_zxid(view);
-	if (r->may_lag || r->is_rotten || r->is_interrupted || zxid > r->consumed_zxid) {
+	/* A crash can take entries back that were consumed, and a snapshot then brings them. */
+	bool is_snapshot = zxid > r->consumed_zxid || zxid == r->server->snapshot_zxid;
+	if (r->may_lag || r->is_rotten || r->is_interrupted || is_snapshot) {
 		if (zxid > r->found.head.zxid)
 			raise_to(&r->excuses.lost_zxid, zxid);
 	}
