@@ -63,7 +63,7 @@ def live_mb(server):
         return subprocess.run([tool, "%d" % server.process.pid, what], stdout=subprocess.PIPE,
                               stderr=subprocess.DEVNULL, check=False).stdout.decode()
     ask("GC.run")
-    used = re.search(r"heap\s+total \d+K, used (\d+)K", ask("GC.heap_info"))
+    used = re.search(r"heap\s+total .*, used (\d+)K", ask("GC.heap_info"))
     return int(used[1]) * 1024 / MB if used else None
 
 
