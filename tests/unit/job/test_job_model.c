@@ -138,8 +138,8 @@ static bool is_plainly_daemon(struct model *m, pid_t pid)
 				has_killed_ancestor(m, other)))
 			return false;
 	bool is_leader = session == pid && proc_of(m, pid)->parent <= PID_WATCHDOG;
-	bool has_failed = m->world.processes[session].status != 0 &&
-			  signal_of(m, session) == 0; /* D5 */
+	/* D5 */
+	bool has_failed = m->world.processes[session].status != 0 && signal_of(m, session) == 0;
 	return session != PID_INIT &&
 	       (is_leader ||
 		       (!m->world.is_old_kernel && proc_of(m, session)->state == 0 && !has_failed));
