@@ -108,6 +108,8 @@ test('sim stale refusal', sim_exe, args: ['--seed', '510000378', '--count', '1']
 test('sim unsynced vote', sim_exe, args: ['--seed', '510005214', '--count', '1'], suite: 'no_asan', timeout: 300)
 # A start finishes the installation of a snapshot that ends where the server had been before a crash.
 test('sim late snapshot', sim_exe, args: ['--seed', '510006428', '--count', '1'], suite: 'no_asan', timeout: 300)
+# A connection stalls for good before the servers have begun their ensemble.
+test('sim early stall', sim_exe, args: ['--seed', '510014451', '--count', '1'], suite: 'no_asan', timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'],
   suite: 'no_asan', timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'no_asan',

@@ -372,6 +372,8 @@ void net_limit_messages(struct sim_server *s, bool is_incoming, uint32_t max_byt
 int64_t net_carry_us(const struct sim *sim, const struct sim_link *l, int64_t bytes);
 /* Whether a server that is up still uses a stalled connection. */
 bool net_has_stall(const struct sim *sim);
+/* A server without an ensemble sends nothing, so only TCP's keepalive ends its stalled connections. This does so. */
+void net_keep_alive(struct sim *sim);
 /* When all links will have sent what is queued now. */
 int64_t net_drained_us(const struct sim *sim);
 

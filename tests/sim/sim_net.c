@@ -241,6 +241,14 @@ int64_t net_carry_us(const struct sim *sim, const struct sim_link *l, int64_t by
 	       (touches(l, sim->plan.narrow) ? sim->plan.bytes_per_s : WIDE_BYTES_PER_S);
 }
 
+void net_keep_alive(struct sim *sim)
+{
+	for (uint32_t a = 1; a <= sim->plan.servers; a++)
+		for (uint32_t b = 1; b <= sim->plan.servers; b++)
+			if (!sim->servers[a].up && is_stalled(sim, &sim->links[a][b]))
+				net_break(sim, a, b);
+}
+
 bool net_has_stall(const struct sim *sim)
 {
 	for (uint32_t a = 1; a <= sim->plan.servers; a++)

@@ -153,6 +153,7 @@ static void settle(struct sim *sim)
 	while (sim->ops.careless && !operator_settles(sim)) {
 		if (sim->now_us > end_us)
 			sim_fail(sim, "the servers do not become one ensemble, though all is well");
+		net_keep_alive(sim);
 		sim_run_until(sim, sim->now_us + SECOND);
 	}
 	await_leader(sim, "nobody leads");
