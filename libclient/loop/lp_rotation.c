@@ -7,6 +7,7 @@
  * session: it may lack this one's rights, so its watches would fall silent while it keeps its locks. */
 #include <string.h>
 
+#include "common/policy/accounts.h"
 #include "libclient/loop/lp.h"
 
 enum { LOOK_MS = 1000, RETRY_MS_MAX = 16000 }; /* each try costs the server a slow hash */
@@ -19,7 +20,7 @@ static void take(struct lp_secret *identity, const char *text)
 /* A token does not name its account, so the proof has to ask for it. */
 static bool involves_token(const struct lp *lp, const char *identity)
 {
-	static const char start[] = "digest:token:";
+	static const char start[] = "digest:" ACCOUNT_TOKEN_USER ":";
 	return lp->rotation.is_pandod && (strncmp(identity, start, strlen(start)) == 0 ||
 						 strcmp(lp->rotation.name, start) == 0);
 }

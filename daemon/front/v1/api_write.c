@@ -1,5 +1,6 @@
 /* PUT and DELETE /v1/nodes. A request may take several writes, but at most one of them is
  * CALL_FINAL and succeeds: that is the one which its Idempotency-Key remembers. */
+#include "common/history/past.h"
 #include "daemon/core/state/view.h"
 #include "daemon/front/v1/api_guard.h"
 #include "daemon/front/v1/api_use.h"
@@ -14,8 +15,9 @@ struct write_call {
 	bool acl_only, json, plaintext; /* of a PUT */
 	bool stepwise; /* the server could not create the parents, or delete the subtree, at once */
 	bool has_new_owner; /* the walk for a delete has met an ephemeral node that the search for locks has not */
-	bool by_header;              /* its condition is one of HTTP's, which fail with 412 */
-	unsigned attempts, refusals; /* of a recursive delete with a limit */
+	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
+	unsigned attempts;
+	unsigned refusals; /* of a recursive delete with a limit */
 	struct write_guard guard;
 	int64_t deadline_ms; /* of call_may_retry */
 	struct api_set set;
@@ -660,7 +662,7 @@ static void delete_node(struct call *call)
 	const struct write_call *write = write_of(call);
 	struct rt_buf *body = call_body(call);
 	/* The server takes no write of its own nodes inside a multi. */
-	bool is_system = path_is_within(rt_slice_str(call->path), rt_slice_str("/zookeeper"));
+	bool is_system = past_is_system_node(call->path);
 	if (write->recursive && write->version == -1 && !write->stepwise && !is_system) {
 		api_put_guarded_delete(
 			body, rt_slice_str(call->path), WIRE_TXN_NODES_MAX, delete_verdict(call));
