@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/wire_gen.h"
 
 enum earlier { SET, CREATED, CREATED_CONTAINER, CREATED_BELOW, DELETED };
 
@@ -193,10 +194,10 @@ struct set_verdict guard_set(
 struct delete_verdict guard_delete(
 	const struct write_guard *g, const char *path, struct subtree_check check)
 {
-	enum { NODES_MAX = 10000 }; /* of one transaction */
 	if (g->is_in_server)
 		return (struct delete_verdict){ check.is_guarded, check.zxid, 0 };
-	/* A contender that has joined since makes the subtree too large. */
-	bool is_counted = check.nodes < NODES_MAX && !has(g, CREATED_BELOW, path);
+	/* A contender that has joined since makes the subtree too large. If it is so already, the refusal is no race. */
+	bool fits = check.nodes < WIRE_TXN_NODES_MAX && check.path_bytes <= WIRE_TXN_BYTES_MAX;
+	bool is_counted = fits && !has(g, CREATED_BELOW, path);
 	return (struct delete_verdict){ .limit = is_counted ? (unsigned)check.nodes : 0 };
 }

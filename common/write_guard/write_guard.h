@@ -79,8 +79,9 @@ const char *guard_layer_exposes(const struct pairs *stored, const struct pairs *
 /* What a search of a subtree for locks has found, if it has found none. Zeroed if the delete is not to be guarded. */
 struct subtree_check {
 	bool is_guarded;
-	int64_t zxid; /* the server had applied this one before the search began */
-	size_t nodes; /* 0 unless it has seen them all */
+	int64_t zxid;      /* the server had applied this one before the search began */
+	size_t nodes;      /* 0 unless it has seen them all */
+	size_t path_bytes; /* of those */
 };
 
 struct delete_verdict {

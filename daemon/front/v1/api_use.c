@@ -134,6 +134,7 @@ static bool visit(
 	struct api_use *use = call->use;
 	use->visited++;
 	use->seen++;
+	use->path_bytes += path.len;
 	use->undo_bytes += past_undo_deletion_bytes(
 		path.len, node != NULL ? (size_t)node->stat.data_length : 0);
 	if (path_is_within(path, rt_slice_str("/zookeeper")))
@@ -286,7 +287,7 @@ struct subtree_check call_subtree_check(const struct call *call)
 	if (use == NULL)
 		return (struct subtree_check){ 0 };
 	return (struct subtree_check){ true, use->zxid,
-		!use->is_cut && !use->has_hidden ? use->seen : 0 };
+		!use->is_cut && !use->has_hidden ? use->seen : 0, use->path_bytes };
 }
 
 void api_use_free(struct api_use *use)

@@ -24,9 +24,10 @@ struct api_use {
 	bool skips_durable; /* the walk visits only ephemeral nodes and keyspaces */
 	size_t undo_bytes;  /* for the deletion of those that it has visited */
 	int64_t depth;
-	size_t visited; /* also for the call's earlier paths */
-	size_t seen;    /* for this path */
-	int64_t zxid;   /* at which the walk of this path began */
+	size_t visited;    /* also for the call's earlier paths */
+	size_t seen;       /* for this path */
+	size_t path_bytes; /* of those */
+	int64_t zxid;      /* at which the walk of this path began */
 	size_t classified;
 	bool has_gate;    /* of the last node that needed one */
 	const char *lock; /* after call_protect_locks: a node that forbids the write, or NULL */

@@ -17,7 +17,6 @@ struct write_call {
 	bool has_new_owner; /* the walk for a delete has met an ephemeral node that the search for locks has not */
 	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
 	unsigned attempts;
-	unsigned refusals; /* of a recursive delete with a limit */
 	struct write_guard guard;
 	int64_t deadline_ms; /* of call_may_retry */
 	struct api_set set;
@@ -562,7 +561,7 @@ static void on_subtree_deleted(struct call *call, struct reply *reply)
 	if (err == ZK_OK) {
 		call_set_index(call, reply->zxid);
 		call_answer(call, 204, NULL);
-	} else if (err == ZK_NEW_OWNER || (err == ZK_NOT_EMPTY && write_of(call)->refusals > 0)) {
+	} else if (err == ZK_NEW_OWNER) {
 		check_again(call);
 	} else if (err != ZK_NO_NODE && err != ZK_NOT_EMPTY) {
 		fail_write(write_of(call), err);
@@ -628,8 +627,7 @@ static void on_removed(struct call *call, struct reply *reply)
 	if (reply->err == ZK_OK && reply->op == WIRE_OP_MULTI)
 		reply->err = api_multi_error(reply->body, &index);
 	if (reply->err == ZK_NEW_OWNER ||
-		(reply->err == ZK_NOT_EMPTY && delete_verdict(call).limit != 0 &&
-			++write->refusals < API_ATTEMPTS)) { /* a race, or else it is too large */
+		(reply->err == ZK_NOT_EMPTY && delete_verdict(call).limit != 0)) {
 		check_again(call);
 	} else if (reply->err == ZK_NOT_EMPTY) {
 		write->stepwise = true;

@@ -29,7 +29,7 @@ VARIANTS = [
     Variant("zookeeper", pytest.mark.long, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
 ]
 
-FAILED, USAGE, NO_NODE, CONFLICT = 1, 2, 3, 5
+FAILED, USAGE, NO_NODE, CONFLICT, NOT_EMPTY = 1, 2, 3, 5, 6
 SECRET = "{cipher}pando:1:key:" + "A" * 88
 CLOSED, ELSEWHERE = [(ALL, "ip", "127.0.0.1")], [(ALL, "ip", "10.0.0.1")]
 
@@ -363,6 +363,9 @@ def test_a_large_subtree_is_not_called_contended(t, server, client):
     for first in range(0, 9000, 1000):
         client.must("multi", [("create", f"/wide/{i:0500}", b"") for i in range(first, first + 1000)])
     t.eq(server.api.delete("/nodes/wide?recursive").status, 413, "the status")
+    answer = server.api.post("/txn", {"ops": [{"op": "delete", "path": "/wide", "recursive": True}]})
+    t.eq(answer.outcome, (409, "not_empty"), "a transaction")
+    expect(t, pando(server, "delete", "-r", "--atomic", "/wide"), NOT_EMPTY)
 
 
 @pytest.mark.when(zookeeper=False)

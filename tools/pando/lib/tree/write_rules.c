@@ -23,7 +23,8 @@ struct holders {
 	char *owned;            /* the first other ephemeral node, or NULL */
 	int64_t owner;
 	size_t owned_count;
-	size_t seen; /* nodes; 0 if the walk has failed */
+	size_t seen;       /* nodes; 0 if the walk has failed */
+	size_t path_bytes; /* of those */
 	struct lease_list *leases;
 };
 
@@ -113,6 +114,7 @@ static int see_node(struct app *a, const struct walk_node *n, bool asks, struct 
 	class = node.has_gate ? live_node_exact_class(&node, LEASE_MISSING) : class;
 	const char *objection = live_node_objection(&node, class);
 	h->seen++;
+	h->path_bytes += n->path_len;
 	if (objection != NULL && (asks || live_node_guards_subtree(&node, h->top))) {
 		h->lock = rt_strdup(node.path);
 		h->lock_class = objection;
@@ -189,7 +191,8 @@ int write_examine_holders(
 		r = confirm(a, write == WRITE_SET ? "Change it anyway?" : "Delete it anyway?");
 	ret->refusal = asks ? NULL : objection;
 	if (r == OK && is_recursive && !is_in_use)
-		ret->subtree = (struct subtree_check){ true, sync->reply->zxid, h.seen };
+		ret->subtree =
+			(struct subtree_check){ true, sync->reply->zxid, h.seen, h.path_bytes };
 	rt_free(asks ? objection : NULL);
 	rt_free(h.lock);
 	rt_free(h.owned);
