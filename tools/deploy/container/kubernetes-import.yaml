@@ -19,7 +19,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: import
-          image: pando:0.14.0-dev
+          image: pando:0.14.0
           # Add --zookeeper-log-dir if ZooKeeper had a dataLogDir.
           args: [--import-zookeeper, /zookeeper]
           envFrom:

@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "59bab04ea749abe8"
+    pando/template: "f6ab8bdf506a673f"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.14.0-dev"
+          image: "pando:0.14.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
