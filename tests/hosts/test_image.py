@@ -124,6 +124,8 @@ def test_the_first_steps(t):
     start(t, RUN, "pando")
     expect(t, run(STATUS), 0, "standalone")
     expect(t, run("podman exec pando id -u"), 0, "1000")
+    for recipe in "lock", "elect":
+        expect(t, run(f"podman exec pando pando {recipe} /{recipe} -- id -u"), 0, "1000")
     expect(t, run("podman exec pando /docker-entrypoint.sh sh -c 'echo ruok | nc localhost 2181'"), 0, "imok")
     expect(t, run("bash -c 'exec 3<>/dev/tcp/127.0.0.1/2181; echo ruok >&3; cat <&3'"), 0, "imok")
     with attached.Applications(attached.Target("127.0.0.1:2181")) as applications:

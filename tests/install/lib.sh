@@ -96,6 +96,8 @@ use_installation() {
 	local -x PKG_CONFIG_LIBDIR=$PWD/own-modules
 	pando create /installed yes >/dev/null
 	expect "the command writes and reads" yes "$(pando get /installed)"
+	expect "it runs a job under a lock" yes "$(pando lock /job -- pando get /installed)"
+	expect "and as the leader" yes "$(pando elect /service -- pando get /installed)"
 
 	read -ra flags < <(pkg-config --define-variable=prefix="$1" --cflags --libs libpando)
 	cc -Wall -Werror -o example example.c "${flags[@]}"

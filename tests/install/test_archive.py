@@ -113,6 +113,8 @@ def test_standalone(t, root):
         shell.type("exit\r")
         shell.wait()
         expect(t, root.run("get", "/kept"), 0, "yes")
+        for recipe in "lock", "elect":
+            expect(t, root.run(recipe, f"/{recipe}", "--", *root.prefix[2:], "/bin/pando", "get", "/kept"), 0, "yes")
         root.file("/application.properties").write_text("word=grüß\n", encoding="latin-1")
         expect(t, root.run("config", "import", "/application.properties"), 0)
         expect(t, root.run("config", "get", "word"), 0, "grüß")
