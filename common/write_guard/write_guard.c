@@ -28,15 +28,17 @@ void guard_note_create(struct write_guard *g, const char *path, bool is_containe
 		up = path_parent(up);
 }
 
-void guard_note_delete(struct write_guard *g, const char *path)
+void guard_note_delete(struct write_guard *g, const char *path, struct subtree_check check)
 {
+	g->deleted_nodes += check.nodes;
+	g->deleted_path_bytes += check.path_bytes;
 	note(g, DELETED, rt_slice_str(path));
 }
 
 void guard_done(struct write_guard *g)
 {
 	past_places_done(&g->earlier);
-	g->earlier = (struct past_places){ 0 };
+	*g = (struct write_guard){ .is_in_server = g->is_in_server };
 }
 
 static bool is_deleted(const struct write_guard *g, const char *path)
@@ -195,9 +197,11 @@ struct delete_verdict guard_delete(
 	const struct write_guard *g, const char *path, struct subtree_check check)
 {
 	if (g->is_in_server)
-		return (struct delete_verdict){ check.is_guarded, check.zxid, 0 };
-	/* A contender that has joined since makes the subtree too large. If it is so already, the refusal is no race. */
-	bool fits = check.nodes < WIRE_TXN_NODES_MAX && check.path_bytes <= WIRE_TXN_BYTES_MAX;
-	bool is_counted = fits && !has(g, CREATED_BELOW, path);
-	return (struct delete_verdict){ .limit = is_counted ? (unsigned)check.nodes : 0 };
+		return (struct delete_verdict){ .is_in_server = check.is_guarded,
+			.zxid = check.zxid };
+	/* A contender that has joined since makes the subtree too large. If it is so already, a refusal is no race. */
+	unsigned limit = has(g, CREATED_BELOW, path) ? 0 : (unsigned)check.nodes;
+	bool fits = g->deleted_nodes + check.nodes <= WIRE_TXN_NODES_MAX &&
+		    g->deleted_path_bytes + check.path_bytes <= WIRE_TXN_BYTES_MAX;
+	return (struct delete_verdict){ .limit = limit, .is_retried = limit != 0 && fits };
 }

@@ -5,7 +5,7 @@
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
-enum { RETRY_MS = 10000 }; /* as the command's default --timeout */
+enum { RETRY_MS = 10000 };
 
 bool call_has_guards(const struct call *call)
 {

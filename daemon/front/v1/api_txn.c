@@ -125,7 +125,7 @@ static void fail_operation(struct call *call, int32_t err, const struct branch *
 		at++;
 	const struct verdict *v = &t->verdicts[at];
 	bool set_has_lost = err == ZK_BAD_VERSION && v->refusal == ALLOWED && v->set.is_retried;
-	if (!set_has_lost && err != ZK_NEW_OWNER && (err != ZK_NOT_EMPTY || v->delete.limit == 0))
+	if (!set_has_lost && err != ZK_NEW_OWNER && (err != ZK_NOT_EMPTY || !v->delete.is_retried))
 		fail_at(call, err, b, at, part > 0);
 	else if (call_may_retry(call, &t->deadline_ms,
 			 set_has_lost ? "\"plaintext\": true" : "?protect=false"))
@@ -367,7 +367,7 @@ static bool guard_operation(struct txn_call *t)
 		take_set_verdict(t);
 	} else if (op->op == WIRE_OP_DELETE || op->op == WIRE_OP_REMOVE_RECURSIVE) {
 		v->delete = guard_delete(&t->guard, t->path, v->subtree);
-		guard_note_delete(&t->guard, t->path);
+		guard_note_delete(&t->guard, t->path, v->subtree);
 	} else if (op_creates(op->op)) {
 		guard_note_create(&t->guard, t->path, op->creates_container);
 	}

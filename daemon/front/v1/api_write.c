@@ -627,7 +627,7 @@ static void on_removed(struct call *call, struct reply *reply)
 	if (reply->err == ZK_OK && reply->op == WIRE_OP_MULTI)
 		reply->err = api_multi_error(reply->body, &index);
 	if (reply->err == ZK_NEW_OWNER ||
-		(reply->err == ZK_NOT_EMPTY && delete_verdict(call).limit != 0)) {
+		(reply->err == ZK_NOT_EMPTY && delete_verdict(call).is_retried)) {
 		check_again(call);
 	} else if (reply->err == ZK_NOT_EMPTY) {
 		write->stepwise = true;

@@ -20,7 +20,7 @@ from command import Tool, expect, pando
 from interloper import Interloper
 from teams import TeamServer
 from variants import Variant
-from zkwire import ALL, CONTAINER, NONODE, OPEN_ACL, WRITE
+from zkwire import ALL, CONTAINER, EPHEMERAL, NONODE, OPEN_ACL, WRITE
 
 OPTIONS = {"level": 11}
 VARIANTS = [
@@ -366,6 +366,45 @@ def test_a_large_subtree_is_not_called_contended(t, server, client):
     answer = server.api.post("/txn", {"ops": [{"op": "delete", "path": "/wide", "recursive": True}]})
     t.eq(answer.outcome, (409, "not_empty"), "a transaction")
     expect(t, pando(server, "delete", "-r", "--atomic", "/wide"), NOT_EMPTY)
+
+
+@pytest.mark.when(zookeeper=False)
+def test_subtrees_that_are_too_large_together_are_not_called_contended(t, server, tool, client):
+    for top in "/left", "/right":
+        client.must("create", top)
+        client.must("multi", [("create", f"{top}/{i}", b"") for i in range(6000)])
+    deletes = [{"op": "delete", "path": top, "recursive": True} for top in ("/left", "/right")]
+    t.eq(server.api.post("/txn", {"ops": deletes}).outcome, (409, "not_empty"), "a transaction")
+    t.eq(tool.run("multi", data=b"delete -r /left\ndelete -r /right\n")[0], NOT_EMPTY, "the command")
+
+
+def fill_beyond_a_transaction(client, top):
+    """Returns the children, whose paths take just over 4 MiB."""
+    children = [f"{top}/{i:0{4095 - len(top)}}" for i in range(1024)]
+    client.must("create", top)
+    for first in range(0, len(children), 128):
+        client.must("multi", [("create", path, b"") for path in children[first:first + 128]])
+    return children
+
+
+@pytest.mark.when(zookeeper=False)
+def test_a_chroot_counts_towards_a_subtrees_size(t, server, client):
+    client.must("create", "/chroot")
+    fill_beyond_a_transaction(client, "/chroot/t")
+    t.eq(Tool(t, server).run("-s", server.hosts + "/chroot", "delete", "-r", "--atomic", "/t")[0], NOT_EMPTY, "status")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_a_subtree_that_has_shrunk_to_fit_is_still_guarded(t, server, client):
+    children, holder = fill_beyond_a_transaction(client, "/shrunk"), "/shrunk/job/a__lock__0000000001"
+
+    def shrink_and_lock():
+        client.must("delete", children[0])
+        client.must("create", "/shrunk/job")
+        client.must("create", holder, b"", OPEN_ACL, EPHEMERAL)
+
+    t.eq(run_against(t, server, shrink_and_lock, "multi", "delete", "-r", "/shrunk")[0], CONFLICT, "the status")
+    client.must("exists", holder)
 
 
 @pytest.mark.when(zookeeper=False)

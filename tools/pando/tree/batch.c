@@ -136,7 +136,7 @@ static int add_delete(struct attempt *t, struct step *step)
 			guard_delete(&t->guard, step->path, subtree));
 	else
 		pando_multi_delete(t->multi, step->path, step->version);
-	guard_note_delete(&t->guard, step->path);
+	guard_note_delete(&t->guard, step->path, subtree);
 	return OK;
 }
 

@@ -18,7 +18,7 @@ bool subtree_add_delete(
 	pando_multi_delete_recursive(m, path, is_lower ? verdict.limit : limit);
 	if (verdict.is_in_server)
 		pando_multi_guard_delete(m, verdict.zxid);
-	return is_lower;
+	return is_lower && verdict.is_retried;
 }
 
 int subtree_delete_at_once(struct app *a, const char *path, unsigned limit,
@@ -26,13 +26,13 @@ int subtree_delete_at_once(struct app *a, const char *path, unsigned limit,
 {
 	const struct write_guard guard = guard_begin(a);
 	struct pando_multi *m = pando_multi_new(a->main.client);
-	bool is_counted = subtree_add_delete(m, path, limit, guard_delete(&guard, path, check));
+	bool is_retried = subtree_add_delete(m, path, limit, guard_delete(&guard, path, check));
 	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	a->hint = "the subtree is either untouched or deleted whole; `count` tells which";
 	int r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), path);
 	a->hint = NULL;
 	pando_multi_free(m);
-	*ret_result = is_counted && k->result == PANDO_NOT_EMPTY ? PANDO_NEW_OWNER : k->result;
+	*ret_result = is_retried && k->result == PANDO_NOT_EMPTY ? PANDO_NEW_OWNER : k->result;
 	return *ret_result != PANDO_OK ? OK : r;
 }
 

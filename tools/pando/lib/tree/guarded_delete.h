@@ -8,7 +8,7 @@
 #include "tools/pando/cli/app.h"
 
 /* Adds a recursive delete of at most `limit` nodes, or 0 for any number, with the verdict's condition. Returns whether
- * that has lowered the limit, so that PANDO_NOT_EMPTY means a lost race. */
+ * PANDO_NOT_EMPTY then means a lost race. */
 bool subtree_add_delete(
 	struct pando_multi *m, const char *path, unsigned limit, struct delete_verdict verdict);
 

@@ -114,7 +114,7 @@ static int see_node(struct app *a, const struct walk_node *n, bool asks, struct 
 	class = node.has_gate ? live_node_exact_class(&node, LEASE_MISSING) : class;
 	const char *objection = live_node_objection(&node, class);
 	h->seen++;
-	h->path_bytes += n->path_len;
+	h->path_bytes += strlen(link_chroot(&a->main)) + n->path_len;
 	if (objection != NULL && (asks || live_node_guards_subtree(&node, h->top))) {
 		h->lock = rt_strdup(node.path);
 		h->lock_class = objection;
