@@ -55,8 +55,12 @@ class Root:
         path.parent.mkdir(parents=True, exist_ok=True)
         return path
 
-    def run(self, *words, program="/bin/pando"):
-        done = subprocess.run([*self.prefix, program, *words], env={}, input="", stdout=subprocess.PIPE,
+    def run(self, *words, program="/bin/pando", has_proc=False):
+        prefix = self.prefix
+        if has_proc:
+            self.file("/proc").mkdir(exist_ok=True)
+            prefix = [prefix[0], "--pid", "--fork", "--mount-proc", *prefix[1:]]
+        done = subprocess.run([*prefix, program, *words], env={}, input="", stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, timeout=PATIENCE, check=False)
         return done.returncode, done.stdout
 
@@ -113,8 +117,9 @@ def test_standalone(t, root):
         shell.type("exit\r")
         shell.wait()
         expect(t, root.run("get", "/kept"), 0, "yes")
+        job = [*root.prefix[2:], "/bin/pando", "get", "/kept"]
         for recipe in "lock", "elect":
-            expect(t, root.run(recipe, f"/{recipe}", "--", *root.prefix[2:], "/bin/pando", "get", "/kept"), 0, "yes")
+            expect(t, root.run(recipe, f"/{recipe}", "--", *job, has_proc=True), 0, "yes")
         root.file("/application.properties").write_text("word=grüß\n", encoding="latin-1")
         expect(t, root.run("config", "import", "/application.properties"), 0)
         expect(t, root.run("config", "get", "word"), 0, "grüß")
