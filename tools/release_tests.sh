@@ -20,6 +20,7 @@ resume_tests() {
 
 # resume_pytest DIRECTORY LOG JOBS MARKERS [OPTION...]: the same for pytest.
 resume_pytest() {
+	pytest_in "$1" --build-only -qq -m "$4" || die "the build failed"
 	run_pytest "$1" "$log_prefix-$2-pytest" "$4" "--jobs=$3" "${@:5}"
 	logs+=("$1/meson-logs/$log_prefix-$2-pytest.json")
 }
