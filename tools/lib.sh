@@ -35,7 +35,7 @@ INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser clang-22 musl-
 	libc6-dev-arm64-cross "libgcc-$DEBIAN_GCC-dev-arm64-cross" qemu-user systemd-container dbus libnss-systemd)
 LINT_PACKAGES=(clang-format-22 clang-tidy-22 shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
-	e2fsprogs xfsprogs git locales xz-utils)
+	e2fsprogs xfsprogs git locales time xz-utils)
 # For the suite interop: other projects' servers and clients.
 INTEROP_PACKAGES=(chromium chromium-driver libnss3-tools
 	prometheus libjetty9-java libjackson2-databind-java

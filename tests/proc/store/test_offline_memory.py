@@ -31,10 +31,12 @@ def check_commands(t, server, *more):
     server.kill9()
     for words in (("--check-data", server.data), ("--restore", server.data, "--data", "copied"),
                   ("--export-zookeeper", "exported", "--data", server.data), *more):
-        with subprocess.Popen([server.path, *words], cwd=server.folder, stdout=subprocess.DEVNULL) as process:
-            _, status, usage = os.wait4(process.pid, 0)
-        t.eq(status, 0, f"the status of {words[0]}")
-        t.ok(usage.ru_maxrss >> 10 <= most_mib, f"{words[0]} takes {usage.ru_maxrss >> 10} MiB of {most_mib}")
+        # A child's peak includes that of its parent, so the parent must be smaller than Python.
+        done = subprocess.run(["time", "-f", "%M", server.path, *words], cwd=server.folder, capture_output=True,
+                              text=True, check=False)
+        t.eq(done.returncode, 0, f"the status of {words[0]}")
+        peak_mib = int(done.stderr.split()[-1]) >> 10
+        t.ok(peak_mib <= most_mib, f"{words[0]} takes {peak_mib} MiB of {most_mib}")
 
 
 @pytest.fixture(scope="module", autouse=True)
