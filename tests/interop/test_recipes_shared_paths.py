@@ -368,8 +368,8 @@ def test_shows_kazoos_locks(t, server):
         t.eq(listed("/shown"), [["/shown/lasting", 1, 0, "zoe"], ["/shown/pool", 2, 1, "ann"]], "the locks")
         if not t.real:
             line = server.api.get("/locks/shown/pool")
-            t.eq([[one["id"] for one in line[key]] for key in ("holders", "waiters")], [["ann", "bob"], ["b'cy'"]],
-                 "over HTTP, where kazoo has encoded the waiter's id twice")
+            t.eq([[one["id"] for one in line[key]] for key in ("holders", "waiters")], [["ann", "bob"], ["cy"]],
+                 "over HTTP, although kazoo has encoded the waiter's id twice")
         ann.release()
         waiter.join()
         t.eq(listed("/shown/pool"), [["/shown/pool", 2, 0, "bob"]], "after a release")
