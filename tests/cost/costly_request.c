@@ -88,8 +88,10 @@ static void put_acl(struct style *style, struct rt_buf *out)
 static int64_t number_for(const struct field *f, struct style *style)
 {
 	const char *name = f->name;
-	if (strstr(name, "version") != NULL)
+	if (strstr(name, "version") != NULL || (is(f->record, "set_guard") && is(name, "mzxid")))
 		return -1;
+	if (is(f->record, "remove_guard"))
+		return INT64_MAX;
 	if (is(name, "limit"))
 		return INT32_MAX;
 	if (is(name, "ttl_ms"))
