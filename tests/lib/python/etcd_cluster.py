@@ -117,7 +117,7 @@ class Cluster:
 
 class PandoCluster(Cluster, Ensemble):
     def __init__(self, settings=None, start=True):
-        super().__init__(pandotest.Pandod, settings=settings, start=False)
+        super().__init__(pandotest.Pandod, settings=settings, start=False, wired=False)  # the ports are on loopback
         for member in self:
             open_port(member, member.own)
         self.settings["etcdAdvertise"] = ",".join("%d=%s" % (one.number, one.endpoint) for one in self)
