@@ -31,7 +31,6 @@ def start():
         packages = pathlib.Path(os.environ.get(PACKAGES) or debian.current_packages()).resolve()
         debian.server_root(packages)
         debian.released_packages(RELEASE_COMMIT)
-        releases.build_tool(RELEASE)  # meson compiles through sccache if it is there, which needs a network
         os.environ[PACKAGES] = str(packages)
     return machines.isolate()
 

@@ -36,8 +36,8 @@ def build(version):
                 unpack(COMMITS[version], home)
             except (FileNotFoundError, subprocess.CalledProcessError):
                 return None
-            # The release's own set_up chooses a compiler that it accepts.
-            subprocess.run(["bash", "-c", ". tools/lib.sh && rm -rf build && "
+            # The release chooses a compiler that it accepts. Without CC, meson would add sccache, which needs a network.
+            subprocess.run(["bash", "-c", ". tools/lib.sh && rm -rf build && CC=$(compiler gcc 2>/dev/null || echo cc) "
                             "set_up build -Dtests=false -Ddebug=false >/dev/null && "
                             "ninja -C build --quiet daemon/pandod"], cwd=home, stdout=sys.stderr, check=True)
     return str(program)
