@@ -110,6 +110,7 @@ static int describe(enum outcome outcome, int status, struct rt_slice tail, stru
 		rt_buf_fmt(&text, "it exited with status %d", WEXITSTATUS(status));
 	else
 		rt_buf_fmt(&text, "it was killed by signal %d", WTERMSIG(status));
+	/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): a buffer's view is never NULL */
 	while (tail.len > 0 && tail.p[tail.len - 1] <= ' ')
 		tail.len--;
 	if (tail.len > 0) {
