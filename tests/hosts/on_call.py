@@ -6,7 +6,6 @@ tests/docs/test_advice.py fails if a remedy, an alert or a procedure is in no su
 
 import contextlib
 import json
-import os
 import re
 import shutil
 import ssl
@@ -18,6 +17,7 @@ import pytest
 
 import administrator
 import attached
+import built
 import machines
 import pages
 import zkwire
@@ -90,8 +90,8 @@ class MonitoredEnsemble(Shell):
         machines.call("ip", "address", "replace", OWN_ADDRESS + "/24", "dev", "switch")
         machines.call("ip", "link", "set", "lo", "up")
         for host in self.members:
-            for module in "PANDO_FAULTY_DISK", "PANDO_SHIFTED_CLOCK":
-                shutil.copy(os.environ[module], host.root / "opt")
+            for module in built.FAULTY_DISK, built.SHIFTED_CLOCK:
+                shutil.copy(module, host.root / "opt")
             (host.root / "opt/clock").write_bytes(bytes(16))
             host.write("/etc/systemd/system/pandod.service.d/faults.conf", FAULTS)
             host.must(f"mkdir {DATA}; mount -t tmpfs -o size={DISK},mode=700 disk {DATA}")
