@@ -36,7 +36,7 @@ def build(version):
                 unpack(COMMITS[version], home)
             except (FileNotFoundError, subprocess.CalledProcessError):
                 return None
-            # The release chooses a compiler that it accepts. Without CC, meson would add sccache, which needs a network.
+            # The release chooses a compiler that it accepts. Without CC, meson adds sccache, which needs a network.
             subprocess.run(["bash", "-c", ". tools/lib.sh && rm -rf build && CC=$(compiler gcc 2>/dev/null || echo cc) "
                             "set_up build -Dtests=false -Ddebug=false >/dev/null && "
                             "ninja -C build --quiet daemon/pandod"], cwd=home, stdout=sys.stderr, check=True)
