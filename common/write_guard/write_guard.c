@@ -193,6 +193,11 @@ struct set_verdict guard_set(
 	return verdict;
 }
 
+bool guard_fits_transaction(size_t nodes, size_t path_bytes)
+{
+	return nodes <= WIRE_TXN_NODES_MAX && path_bytes <= WIRE_TXN_BYTES_MAX;
+}
+
 struct delete_verdict guard_delete(
 	const struct write_guard *g, const char *path, struct subtree_check check)
 {
@@ -201,7 +206,7 @@ struct delete_verdict guard_delete(
 			.zxid = check.zxid };
 	/* A contender that has joined since makes the subtree too large. If it is so already, a refusal is no race. */
 	unsigned limit = has(g, CREATED_BELOW, path) ? 0 : (unsigned)check.nodes;
-	bool fits = g->deleted_nodes + check.nodes <= WIRE_TXN_NODES_MAX &&
-		    g->deleted_path_bytes + check.path_bytes <= WIRE_TXN_BYTES_MAX;
+	bool fits = guard_fits_transaction(
+		g->deleted_nodes + check.nodes, g->deleted_path_bytes + check.path_bytes);
 	return (struct delete_verdict){ .limit = limit, .is_retried = limit != 0 && fits };
 }

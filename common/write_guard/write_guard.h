@@ -93,6 +93,9 @@ struct delete_verdict {
 	bool is_retried; /* after NOT_EMPTY, which then comes from that limit and not from the server's bounds */
 };
 
+/* Whether the server lets one transaction delete that much. The paths count with any chroot. */
+bool guard_fits_transaction(size_t nodes, size_t path_bytes);
+
 /* Call it before guard_note_delete. */
 struct delete_verdict guard_delete(
 	const struct write_guard *g, const char *path, struct subtree_check check);

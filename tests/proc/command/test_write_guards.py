@@ -391,7 +391,9 @@ def fill_beyond_a_transaction(client, top):
 def test_a_chroot_counts_towards_a_subtrees_size(t, server, client):
     client.must("create", "/chroot")
     fill_beyond_a_transaction(client, "/chroot/t")
-    t.eq(Tool(t, server).run("-s", server.hosts + "/chroot", "delete", "-r", "--atomic", "/t")[0], NOT_EMPTY, "status")
+    for options in ["--dry-run"], []:
+        status = Tool(t, server).run("-s", server.hosts + "/chroot", "delete", "-r", "--atomic", *options, "/t")[0]
+        t.eq(status, NOT_EMPTY, f"the status with {options}")
 
 
 @pytest.mark.when(zookeeper=False)

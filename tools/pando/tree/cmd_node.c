@@ -506,14 +506,11 @@ static int refuse_subtree(struct app *a, const struct call *c, const char *path,
 }
 
 /* Whether one transaction can delete the nodes that subtree_collect has found. */
-static bool fits_transaction(const struct rt_buf *paths, unsigned limit)
+static bool fits_transaction(struct app *a, const struct subtree_nodes *nodes, unsigned limit)
 {
-	enum { NODES_MAX = 10000, PATH_BYTES_MAX = 4 << 20 }; /* see pando_delete_recursive */
-	size_t nodes = 0;
-	for (size_t i = 0; i < paths->len; i++)
-		nodes += paths->p[i] == '\0';
-	return (limit == 0 || nodes <= limit) && nodes <= NODES_MAX &&
-	       paths->len - nodes <= PATH_BYTES_MAX;
+	size_t count = nodes->count, chroots = count * strlen(link_chroot(&a->main));
+	return (limit == 0 || count <= limit) &&
+	       guard_fits_transaction(count, chroots + nodes->paths.len - count);
 }
 
 static int show_subtree(
@@ -522,7 +519,7 @@ static int show_subtree(
 	AUTO(subtree_nodes_done) struct subtree_nodes nodes = { 0 };
 	int r = subtree_collect(a, path, call_has(c, 'f'), false, &nodes);
 	const struct rt_buf paths = nodes.paths;
-	if (r == OK && atomic && !fits_transaction(&paths, limit))
+	if (r == OK && atomic && !fits_transaction(a, &nodes, limit))
 		r = refuse_subtree(a, c, path, PANDO_NOT_EMPTY);
 	for (size_t at = 0; r == OK && at < paths.len; at += strlen((const char *)paths.p + at) + 1) {
 		show_path(&a->out, (const char *)paths.p + at);
