@@ -28,17 +28,15 @@ void guard_note_create(struct write_guard *g, const char *path, bool is_containe
 		up = path_parent(up);
 }
 
-void guard_note_delete(struct write_guard *g, const char *path, struct subtree_check check)
+void guard_note_delete(struct write_guard *g, const char *path)
 {
-	g->deleted_nodes += check.nodes;
-	g->deleted_path_bytes += check.path_bytes;
 	note(g, DELETED, rt_slice_str(path));
 }
 
 void guard_done(struct write_guard *g)
 {
 	past_places_done(&g->earlier);
-	*g = (struct write_guard){ .is_in_server = g->is_in_server };
+	g->earlier = (struct past_places){ 0 };
 }
 
 static bool is_deleted(const struct write_guard *g, const char *path)
@@ -206,7 +204,9 @@ struct delete_verdict guard_delete(
 			.zxid = check.zxid };
 	/* A contender that has joined since makes the subtree too large. If it is so already, a refusal is no race. */
 	unsigned limit = has(g, CREATED_BELOW, path) ? 0 : (unsigned)check.nodes;
-	bool fits = guard_fits_transaction(
-		g->deleted_nodes + check.nodes, g->deleted_path_bytes + check.path_bytes);
-	return (struct delete_verdict){ .limit = limit, .is_retried = limit != 0 && fits };
+	bool fits = guard_fits_transaction(check.nodes, check.path_bytes);
+	/* Nor was the last one, if no node has come or gone since: other operations have used up the server's bounds. */
+	bool is_idle = check.refused_zxid != 0 && check.pzxid <= check.refused_zxid;
+	return (struct delete_verdict){ .limit = limit,
+		.is_retried = limit != 0 && fits && !is_idle };
 }

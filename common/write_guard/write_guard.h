@@ -29,8 +29,6 @@ enum {
 struct write_guard {
 	bool is_in_server;          /* the server has guards */
 	struct past_places earlier; /* what the branch has done so far, which no read shows */
-	/* By its recursive deletes, which share the server's bounds. */
-	size_t deleted_nodes, deleted_path_bytes;
 };
 
 /* What a search of a subtree for locks has found, if it has found none. Zeroed if the delete is not to be guarded. */
@@ -39,11 +37,14 @@ struct subtree_check {
 	int64_t zxid;      /* the server had applied this one before the search began */
 	size_t nodes;      /* 0 unless it has seen them all */
 	size_t path_bytes; /* of those, with any chroot */
+	int64_t pzxid;     /* the newest of those */
+	/* In a transaction whose last attempt failed at this delete, the `zxid` of that attempt; else 0. */
+	int64_t refused_zxid;
 };
 
 /* Take the other operations of a branch, in their order. */
 void guard_note_create(struct write_guard *g, const char *path, bool is_container);
-void guard_note_delete(struct write_guard *g, const char *path, struct subtree_check check);
+void guard_note_delete(struct write_guard *g, const char *path);
 /* Also starts another branch. */
 void guard_done(struct write_guard *g);
 
@@ -89,8 +90,8 @@ const char *guard_layer_exposes(const struct pairs *stored, const struct pairs *
 struct delete_verdict {
 	bool is_in_server; /* send `zxid` as the delete's guard, and check again after NEW_OWNER */
 	int64_t zxid;
-	unsigned limit; /* or else send this, unless it is 0 */
-	bool is_retried; /* after NOT_EMPTY, which then comes from that limit and not from the server's bounds */
+	unsigned limit;  /* or else send this, unless it is 0 */
+	bool is_retried; /* after NOT_EMPTY, which may then come from that limit */
 };
 
 /* Whether the server lets one transaction delete that much. The paths count with any chroot. */

@@ -8,7 +8,7 @@
 /* What the guards make of one operation. */
 struct verdict {
 	/* In a branch, which may not run, an operation that they refuse is sent as a check that fails. */
-	enum { ALLOWED, BREAKS_LOCK, EXPOSES_SECRET } refusal;
+	enum { ALLOWED, BREAKS_LOCK, IS_UNSEARCHED, EXPOSES_SECRET } refusal;
 	char *culprit; /* the lock's node, or the secret's property */
 	struct set_verdict set;
 	struct subtree_check subtree; /* of a recursive delete */
@@ -22,6 +22,9 @@ struct txn_call {
 	size_t verdict_count;
 	struct write_guard guard;
 	int64_t deadline_ms; /* of call_may_retry */
+	/* The operation at which the last attempt failed, and subtree_check.zxid of it. */
+	size_t failed_at;
+	int64_t failed_zxid;
 	struct api_set set;
 	/* A pass over the paths. */
 	size_t checked;      /* paths so far */
@@ -104,6 +107,10 @@ static void fail_at(
 	struct http_error error = operation_error(call, err, at, is_amend);
 	if (v->refusal == BREAKS_LOCK) {
 		error = api_lock_error(v->culprit);
+	} else if (v->refusal == IS_UNSEARCHED) {
+		error = operation_error(call, ZK_NOT_EMPTY, at, false);
+		error.message = "there are too many nodes to search for locks";
+		error.remedy = "delete them in several transactions, or use pando delete -r";
 	} else if (v->refusal == EXPOSES_SECRET || err == ZK_IS_SECRET) {
 		error = api_exposure_error(&v->set, "\"plaintext\": true", &text);
 		error.path = path_at(txn_of(call), at);
@@ -124,6 +131,8 @@ static void fail_operation(struct call *call, int32_t err, const struct branch *
 	for (size_t parts; part >= (parts = 1 + adds_amend(t, at)); part -= parts)
 		at++;
 	const struct verdict *v = &t->verdicts[at];
+	t->failed_at = at;
+	t->failed_zxid = v->subtree.zxid;
 	bool set_has_lost = err == ZK_BAD_VERSION && v->refusal == ALLOWED && v->set.is_retried;
 	if (!set_has_lost && err != ZK_NEW_OWNER && (err != ZK_NOT_EMPTY || !v->delete.is_retried))
 		fail_at(call, err, b, at, part > 0);
@@ -366,8 +375,9 @@ static bool guard_operation(struct txn_call *t)
 			return false;
 		take_set_verdict(t);
 	} else if (op->op == WIRE_OP_DELETE || op->op == WIRE_OP_REMOVE_RECURSIVE) {
+		v->subtree.refused_zxid = t->checked == t->failed_at ? t->failed_zxid : 0;
 		v->delete = guard_delete(&t->guard, t->path, v->subtree);
-		guard_note_delete(&t->guard, t->path, v->subtree);
+		guard_note_delete(&t->guard, t->path);
 	} else if (op_creates(op->op)) {
 		guard_note_create(&t->guard, t->path, op->creates_container);
 	}
@@ -445,6 +455,8 @@ static void on_protected(struct call *call)
 	struct verdict *v = &t->verdicts[t->checked];
 	if (call->use->lock != NULL)
 		*v = (struct verdict){ BREAKS_LOCK, .culprit = rt_strdup(call->use->lock) };
+	else if (call->use->is_cut)
+		*v = (struct verdict){ .refusal = IS_UNSEARCHED };
 	else if (t->txn.ops[t->checked].op == WIRE_OP_REMOVE_RECURSIVE)
 		v->subtree = call_subtree_check(call);
 	on_checked(call);
@@ -469,7 +481,7 @@ static void on_respelled(struct call *call)
 	if (!call_flag(call, "protect", &protects))
 		return;
 	if (protects && (is_recursive || op == WIRE_OP_SET_DATA || op == WIRE_OP_DELETE))
-		call_protect_locks(call, is_recursive, on_protected);
+		call_protect_operation(call, is_recursive, on_protected);
 	else
 		on_checked(call);
 }
@@ -489,6 +501,8 @@ static void check_next(struct call *call)
 		call_admit_json(call, send_checked);
 		return;
 	}
+	if (t->checked == t->txn.conditions + t->txn.then_count && call->use != NULL)
+		call->use->visited = 0; /* only one branch will run */
 	call->path = rt_strdup(t->path);
 	call_respell(call, t->path, goal_of(t->txn.ops[t->checked].op), on_respelled);
 }

@@ -55,11 +55,17 @@ struct http_error api_lock_error(const char *path)
 
 static void refuse_doubtful(struct call *call) { MUST(!call_expect_whole_use(call)); }
 
-/* One write cannot delete more than a page of nodes, so it is left to fail by itself then. */
+/* A branch may delete a page of nodes, but its subtrees can lie within each other, and each is searched whole. */
+static size_t most_visits(const struct api_use *use)
+{
+	return use->is_operation ? 5 * API_PAGE_MAX : API_PAGE_MAX;
+}
+
 static bool is_in_doubt(const struct api_use *use)
 {
-	return use->by_default ? use->is_cut && use->visited < API_PAGE_MAX
-			       : use->has_hidden || use->is_cut;
+	if (!use->by_default)
+		return use->has_hidden || use->is_cut;
+	return use->is_cut && !(use->is_operation && use->visited >= most_visits(use));
 }
 
 static call_reply_fn on_lease, on_gate;
@@ -135,6 +141,8 @@ static bool visit(
 	use->visited++;
 	use->seen++;
 	use->path_bytes += path.len;
+	if (node != NULL && node->stat.pzxid > use->pzxid)
+		use->pzxid = node->stat.pzxid;
 	use->undo_bytes += past_undo_deletion_bytes(
 		path.len, node != NULL ? (size_t)node->stat.data_length : 0);
 	if (path_is_within(path, rt_slice_str("/zookeeper")))
@@ -165,8 +173,9 @@ static void on_walked(struct call *call, int64_t zxid, struct rt_slice last)
 
 static struct walk_options options_of(const struct api_use *use)
 {
+	size_t most = most_visits(use);
 	return (struct walk_options){ .depth = use->depth,
-		.limit = use->visited < API_PAGE_MAX ? API_PAGE_MAX - use->visited : 1,
+		.limit = use->visited < most ? most - use->visited : 1,
 		.may_miss = true,
 		.visit = visit,
 		.done = on_walked };
@@ -265,7 +274,7 @@ void call_find_locks(struct call *call, call_step_fn *then)
 		(struct api_use){ .depth = INT64_MAX, .wants_only_locks = true, .then = then });
 }
 
-void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
+static void protect(struct call *call, bool recursive, bool is_operation, call_step_fn *then)
 {
 	bool protects = recursive;
 	if (!call_flag(call, "protect", &protects))
@@ -277,8 +286,19 @@ void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
 	call->sync |= call->use == NULL;
 	read_use(call, (struct api_use){ .depth = recursive ? INT64_MAX : 0,
 			       .refuses_locks = true,
+			       .is_operation = is_operation,
 			       .by_default = http_query(call->req, "protect") == NULL,
 			       .then = then });
+}
+
+void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
+{
+	protect(call, recursive, false, then);
+}
+
+void call_protect_operation(struct call *call, bool recursive, call_step_fn *then)
+{
+	protect(call, recursive, true, then);
 }
 
 struct subtree_check call_subtree_check(const struct call *call)
@@ -286,8 +306,11 @@ struct subtree_check call_subtree_check(const struct call *call)
 	const struct api_use *use = call->use;
 	if (use == NULL)
 		return (struct subtree_check){ 0 };
-	return (struct subtree_check){ true, use->zxid,
-		!use->is_cut && !use->has_hidden ? use->seen : 0, use->path_bytes };
+	return (struct subtree_check){ .is_guarded = true,
+		.zxid = use->zxid,
+		.nodes = !use->is_cut && !use->has_hidden ? use->seen : 0,
+		.path_bytes = use->path_bytes,
+		.pzxid = use->pzxid };
 }
 
 void api_use_free(struct api_use *use)

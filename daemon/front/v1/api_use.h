@@ -27,11 +27,12 @@ struct api_use {
 	size_t visited;    /* also for the call's earlier paths */
 	size_t seen;       /* for this path */
 	size_t path_bytes; /* of those */
+	int64_t pzxid;     /* the newest of those */
 	int64_t zxid;      /* at which the walk of this path began */
 	size_t classified;
 	bool has_gate;    /* of the last node that needed one */
 	const char *lock; /* after call_protect_locks: a node that forbids the write, or NULL */
-	bool refuses_locks, wants_only_locks;
+	bool refuses_locks, wants_only_locks, is_operation;
 	bool by_default; /* without ?protect: only for live_node_guards_subtree, and only if it is sure */
 	call_step_fn *then;
 };
@@ -41,10 +42,13 @@ void call_read_use(struct call *call, int64_t depth, call_step_fn *then);
 /* The same at all depths, but it may leave out nodes that are part of no lock. */
 void call_find_locks(struct call *call, call_step_fn *then);
 /* With ?protect, looks whether call.path, or with `recursive` a node below it, is part of a lock, and fails the call if
- * it cannot tell. A recursive write is protected unless ?protect=false. Otherwise call.use stays as it is. All paths
- * of a call share one page of nodes. */
+ * it cannot tell. A recursive write is protected unless ?protect=false. Otherwise call.use stays as it is. */
 void call_protect_locks(struct call *call, bool recursive, call_step_fn *then);
-/* After that, for a recursive delete of call.path. */
+/* The same for one of several operations, which share five pages of nodes, counted in api_use.visited. Without ?protect
+ * it does not fail the call when those are used up, since the operation may not run. It sets api_use.is_cut, and the
+ * caller must not let the operation succeed. */
+void call_protect_operation(struct call *call, bool recursive, call_step_fn *then);
+/* After either, for a recursive delete of call.path. */
 struct subtree_check call_subtree_check(const struct call *call);
 /* The error for api_use.lock. */
 struct http_error api_lock_error(const char *path);

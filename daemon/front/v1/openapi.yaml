@@ -908,7 +908,8 @@ components:
       schema: {type: boolean}
       description: |
         Fail with in_use if a node is part of a lock. This is checked just before the write. Unless it is false, a
-        recursive delete fails like that if its subtree has what is certainly a lock in use.
+        recursive delete fails like that if its subtree has what is certainly a lock in use. The search stops the
+        write if it exceeds 10,000 nodes, or 50,000 for all operations of a transaction's branch.
     version:
       name: version
       in: query

@@ -368,14 +368,69 @@ def test_a_large_subtree_is_not_called_contended(t, server, client):
     expect(t, pando(server, "delete", "-r", "--atomic", "/wide"), NOT_EMPTY)
 
 
+def fill(client, top, children):
+    client.must("create", top)
+    for first in range(0, children, 5000):
+        client.must("multi", [("create", f"{top}/{i}", b"") for i in range(first, min(first + 5000, children))])
+
+
+def delete_op(path):
+    return {"op": "delete", "path": path, "recursive": True}
+
+
 @pytest.mark.when(zookeeper=False)
 def test_subtrees_that_are_too_large_together_are_not_called_contended(t, server, tool, client):
     for top in "/left", "/right":
-        client.must("create", top)
-        client.must("multi", [("create", f"{top}/{i}", b"") for i in range(6000)])
-    deletes = [{"op": "delete", "path": top, "recursive": True} for top in ("/left", "/right")]
+        fill(client, top, 6000)
+    deletes = [delete_op("/left"), delete_op("/right")]
     t.eq(server.api.post("/txn", {"ops": deletes}).outcome, (409, "not_empty"), "a transaction")
     t.eq(tool.run("multi", data=b"delete -r /left\ndelete -r /right\n")[0], NOT_EMPTY, "the command")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_a_transaction_spares_a_lock_however_much_it_has_searched(t, server, client):
+    holder, never = "/spared/job/a__lock__0000000001", [{"path": "/spared", "version": 7}]
+    for top, children in ("/spared", 3), ("/spared/job", 0), ("/outer", 0), ("/outer/inner", 5100), ("/full", 9999):
+        fill(client, top, children)
+    client.must("create", holder, b"", OPEN_ACL, EPHEMERAL)
+    nested, spared, full = [delete_op("/outer/inner"), delete_op("/outer")], delete_op("/spared"), delete_op("/full")
+    anew = [{"op": "create", "path": "/outer"}, delete_op("/outer")]
+    for body, code in (({"if": never, "ops": [full], "else": [spared]}, "in_use"),
+                       ({"if": never, "ops": [full] * 6, "else": [spared]}, "in_use"),
+                       ({"ops": [*nested, spared]}, "in_use"),
+                       ({"ops": [*nested, *anew * 9, spared]}, "not_empty")):
+        t.eq(server.api.post("/txn", body).outcome, (409, code), body)
+        client.must("exists", holder)
+    t.eq(server.api.post("/txn", {"if": never, "ops": [full] * 6, "else": nested}).status, 200, "without the lock")
+
+    # The lock comes last in a search, and the plain deletes leave few enough nodes.
+    client.must("create", "/full/z")
+    client.must("create", "/full/z/a__lock__0000000001", b"", OPEN_ACL, EPHEMERAL)
+    ops = [*({"op": "delete", "path": f"/full/{i}"} for i in range(2)), full]
+    t.eq(server.api.post("/txn", {"ops": ops}).outcome, (409, "in_use"), "beyond 10,000 nodes")
+    before = client.call("sync", "/").zxid
+    t.eq(server.api.delete("/nodes/full?recursive").outcome, (413, "too_large"), "a delete of its own")
+    t.eq(client.call("sync", "/").zxid, before, "which is not tried, since the subtree could have shrunk")
+    client.must("multi", [("delete", "/full/z/a__lock__0000000001"), ("delete", "/full/z")])
+    t.eq(server.api.delete("/nodes/full?recursive").status, 204, "10,000 nodes")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_nested_subtrees_leave_a_lost_race_to_be_retried(t, server, client):
+    for top, children in ("/nest", 0), ("/nest/inner", 5000), ("/beside", 3):
+        fill(client, top, children)
+    lines = b"delete -r /nest/inner\ndelete -r /nest\ndelete -r /beside\n"
+    expect(t, run_against(t, server, lambda: client.must("create", "/beside/new"), "multi", "multi", data=lines), 0)
+    t.eq(client.call("exists", "/beside").err, NONODE, "the subtree that grew")
+
+
+@pytest.mark.when(zookeeper=False)
+def test_other_operations_make_no_idle_subtree_contended(t, server, tool, client):
+    fill(client, "/idle", 9999)
+    ops = [{"op": "create", "path": "/new/parent/node", "parents": True}, delete_op("/idle")]
+    t.eq(server.api.post("/txn", {"ops": ops}).outcome, (409, "not_empty"), "a transaction")
+    for lines in b"create -p /new/parent/node\ndelete -r /idle\n", b"if exists /idle\nls /idle\ndelete -r /idle\n":
+        t.eq(tool.run("multi", data=lines)[0], NOT_EMPTY, lines)
 
 
 def fill_beyond_a_transaction(client, top):

@@ -48,6 +48,7 @@ static bool is(const struct step *step, const char *verb) { return strcmp(step->
 struct attempt {
 	struct app *app;
 	struct batch *batch;
+	const struct step *failed; /* in the last attempt, or NULL */
 	struct pando_multi *multi;
 	struct write_guard guard;
 	struct ask **targets; /* by step: the read for a set, while it is on its way */
@@ -131,12 +132,14 @@ static int add_delete(struct attempt *t, struct step *step)
 		t, step, step->is_recursive ? WRITE_DELETE_SUBTREE : WRITE_DELETE, &subtree);
 	if (r != OK || step->refusal != NULL)
 		return r;
+	subtree.refused_zxid = step == t->failed ? step->searched_zxid : 0;
+	step->searched_zxid = subtree.zxid;
 	if (step->is_recursive)
 		step->is_retried = subtree_add_delete(t->multi, step->path, step->limit,
 			guard_delete(&t->guard, step->path, subtree));
 	else
 		pando_multi_delete(t->multi, step->path, step->version);
-	guard_note_delete(&t->guard, step->path, subtree);
+	guard_note_delete(&t->guard, step->path);
 	return OK;
 }
 
@@ -186,9 +189,9 @@ static int add_step(struct attempt *t, struct step *step)
 	return r;
 }
 
-static int run_once(struct app *a, struct batch *b, struct ask **ret)
+static int run_once(struct app *a, struct batch *b, const struct step *failed, struct ask **ret)
 {
-	struct attempt t = { a, b, pando_multi_new(a->main.client), guard_begin(a),
+	struct attempt t = { a, b, failed, pando_multi_new(a->main.client), guard_begin(a),
 		.targets = rt_calloc(b->n, sizeof(struct ask *)) };
 	int r = OK;
 	for (size_t i = 0; r == OK && i < b->n; i++) {
@@ -239,13 +242,14 @@ static bool has_lost_race(const struct step *step, int result)
 
 int batch_run(struct app *a, struct batch *b, struct ask **ret)
 {
+	const struct step *failed = NULL;
 	for (int64_t deadline_ms = 0;;) {
 		ask_free(*ret);
 		*ret = NULL;
-		int result, r = run_once(a, b, ret);
-		const struct step *failed = r == OK && (*ret)->result != PANDO_OK
-						    ? batch_failed_step(b, (*ret)->reply, &result)
-						    : NULL;
+		int result, r = run_once(a, b, failed, ret);
+		failed = r == OK && (*ret)->result != PANDO_OK
+				 ? batch_failed_step(b, (*ret)->reply, &result)
+				 : NULL;
 		struct step *step = failed != NULL ? &b->steps[failed - b->steps] : NULL;
 		if (step != NULL && result == PANDO_IS_SECRET) {
 			step->refusal = exposure_text(step->path, "");

@@ -24,7 +24,8 @@ struct step {
 	char *refusal;
 	enum status refusal_status;
 	struct set_verdict set;
-	bool is_retried; /* if its condition fails, which is the guard's */
+	bool is_retried;       /* if its condition fails, which is the guard's */
+	int64_t searched_zxid; /* of a recursive delete: subtree_check.zxid */
 };
 
 /* Starts zeroed. */

@@ -25,6 +25,7 @@ struct holders {
 	size_t owned_count;
 	size_t seen;       /* nodes; 0 if the walk has failed */
 	size_t path_bytes; /* of those */
+	int64_t pzxid;     /* the newest of those */
 	struct lease_list *leases;
 };
 
@@ -115,6 +116,7 @@ static int see_node(struct app *a, const struct walk_node *n, bool asks, struct 
 	const char *objection = live_node_objection(&node, class);
 	h->seen++;
 	h->path_bytes += strlen(link_chroot(&a->main)) + n->path_len;
+	h->pzxid = n->stat->pzxid > h->pzxid ? n->stat->pzxid : h->pzxid;
 	if (objection != NULL && (asks || live_node_guards_subtree(&node, h->top))) {
 		h->lock = rt_strdup(node.path);
 		h->lock_class = objection;
@@ -191,8 +193,11 @@ int write_examine_holders(
 		r = confirm(a, write == WRITE_SET ? "Change it anyway?" : "Delete it anyway?");
 	ret->refusal = asks ? NULL : objection;
 	if (r == OK && is_recursive && !is_in_use)
-		ret->subtree =
-			(struct subtree_check){ true, sync->reply->zxid, h.seen, h.path_bytes };
+		ret->subtree = (struct subtree_check){ .is_guarded = true,
+			.zxid = sync->reply->zxid,
+			.nodes = h.seen,
+			.path_bytes = h.path_bytes,
+			.pzxid = h.pzxid };
 	rt_free(asks ? objection : NULL);
 	rt_free(h.lock);
 	rt_free(h.owned);
