@@ -63,9 +63,7 @@ static size_t most_visits(const struct api_use *use)
 
 static bool is_in_doubt(const struct api_use *use)
 {
-	if (!use->by_default)
-		return use->has_hidden || use->is_cut;
-	return use->is_cut && !(use->is_operation && use->visited >= most_visits(use));
+	return use->by_default ? use->is_cut && !use->is_operation : use->has_hidden || use->is_cut;
 }
 
 static call_reply_fn on_lease, on_gate;

@@ -45,7 +45,7 @@ void call_find_locks(struct call *call, call_step_fn *then);
  * it cannot tell. A recursive write is protected unless ?protect=false. Otherwise call.use stays as it is. */
 void call_protect_locks(struct call *call, bool recursive, call_step_fn *then);
 /* The same for one of several operations, which share five pages of nodes, counted in api_use.visited. Without ?protect
- * it does not fail the call when those are used up, since the operation may not run. It sets api_use.is_cut, and the
+ * it does not fail the call for a search that is cut, since the operation may not run. With api_use.is_cut, the
  * caller must not let the operation succeed. */
 void call_protect_operation(struct call *call, bool recursive, call_step_fn *then);
 /* After either, for a recursive delete of call.path. */

@@ -20,7 +20,7 @@ from command import Tool, expect, pando
 from interloper import Interloper
 from teams import TeamServer
 from variants import Variant
-from zkwire import ALL, CONTAINER, EPHEMERAL, NONODE, OPEN_ACL, WRITE
+from zkwire import ALL, CONTAINER, EPHEMERAL, NONODE, OPEN_ACL, READ, WRITE
 
 OPTIONS = {"level": 11}
 VARIANTS = [
@@ -29,7 +29,7 @@ VARIANTS = [
     Variant("zookeeper", pytest.mark.long, pytest.mark.interop, pytest.mark.jars, zookeeper=True),
 ]
 
-FAILED, USAGE, NO_NODE, CONFLICT, NOT_EMPTY = 1, 2, 3, 5, 6
+FAILED, USAGE, NO_NODE, CONFLICT, NOT_EMPTY, DENIED = 1, 2, 3, 5, 6, 7
 SECRET = "{cipher}pando:1:key:" + "A" * 88
 CLOSED, ELSEWHERE = [(ALL, "ip", "127.0.0.1")], [(ALL, "ip", "10.0.0.1")]
 
@@ -431,6 +431,15 @@ def test_other_operations_make_no_idle_subtree_contended(t, server, tool, client
     t.eq(server.api.post("/txn", {"ops": ops}).outcome, (409, "not_empty"), "a transaction")
     for lines in b"create -p /new/parent/node\ndelete -r /idle\n", b"if exists /idle\nls /idle\ndelete -r /idle\n":
         t.eq(tool.run("multi", data=lines)[0], NOT_EMPTY, lines)
+
+
+@pytest.mark.when(zookeeper=False)
+def test_an_unreadable_directory_is_not_called_contended(t, tool, client):
+    for path in "/veiled", "/veiled/dir", "/veiled/dir/node":
+        client.must("create", path)
+    client.must("set_acl", "/veiled/dir", [(ALL & ~READ, "world", "anyone")], -1)
+    t.eq(tool.run("delete", "-r", "--atomic", "/veiled")[0], DENIED, "delete")
+    t.eq(tool.run("multi", data=b"delete -r /veiled\n")[0], DENIED, "multi")
 
 
 def fill_beyond_a_transaction(client, top):

@@ -26,6 +26,7 @@ struct holders {
 	size_t seen;       /* nodes; 0 if the walk has failed */
 	size_t path_bytes; /* of those */
 	int64_t pzxid;     /* the newest of those */
+	bool has_hidden;   /* one of them, whose children are then unknown */
 	struct lease_list *leases;
 };
 
@@ -115,6 +116,7 @@ static int see_node(struct app *a, const struct walk_node *n, bool asks, struct 
 	class = node.has_gate ? live_node_exact_class(&node, LEASE_MISSING) : class;
 	const char *objection = live_node_objection(&node, class);
 	h->seen++;
+	h->has_hidden |= n->result != PANDO_OK;
 	h->path_bytes += strlen(link_chroot(&a->main)) + n->path_len;
 	h->pzxid = n->stat->pzxid > h->pzxid ? n->stat->pzxid : h->pzxid;
 	if (objection != NULL && (asks || live_node_guards_subtree(&node, h->top))) {
@@ -195,7 +197,7 @@ int write_examine_holders(
 	if (r == OK && is_recursive && !is_in_use)
 		ret->subtree = (struct subtree_check){ .is_guarded = true,
 			.zxid = sync->reply->zxid,
-			.nodes = h.seen,
+			.nodes = h.has_hidden ? 0 : h.seen,
 			.path_bytes = h.path_bytes,
 			.pzxid = h.pzxid };
 	rt_free(asks ? objection : NULL);
