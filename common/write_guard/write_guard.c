@@ -205,7 +205,7 @@ struct delete_verdict guard_delete(
 	/* A contender that has joined since makes the subtree too large. If it is so already, a refusal is no race. */
 	unsigned limit = has(g, CREATED_BELOW, path) ? 0 : (unsigned)check.nodes;
 	bool fits = guard_fits_transaction(check.nodes, check.path_bytes);
-	/* Nor was the last one, if no node has come or gone since: other operations have used up the server's bounds. */
+	/* Nor was the last one, if no node has come or gone since: other operations used up the server's bounds. */
 	bool is_idle = check.refused_zxid != 0 && check.pzxid <= check.refused_zxid;
 	return (struct delete_verdict){ .limit = limit,
 		.is_retried = limit != 0 && fits && !is_idle };
