@@ -51,7 +51,11 @@ static void try_binding(const struct policy *p, const struct policy_rule *bindin
 	make_identity(&identities, scheme, id);
 	struct access_caller who = caller_of(make_vec(&identities));
 	caller_assign_roles(&who, p);
-	ASSERT(!who.is_super);
+	bool has_right = false;
+	for (const struct policy_rule *r = rules; r < rules + count; r++)
+		has_right |= (r->rights & POLICY_ADMINISTRATOR) != 0 &&
+			     policy_has_role(&who.roles, r);
+	ASSERT(!who.is_super || has_right);
 	ASSERT(policy_has_role(&who.roles, binding) || rt_slice_is(scheme, "ip"));
 	for (uint32_t i = 0; i < count && i < RULES_TRIED && rules[i].rights != 0; i++) {
 		compare_lookups(p, &who.roles, rules[i].target);
