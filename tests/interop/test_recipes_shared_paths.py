@@ -260,17 +260,17 @@ def test_a_lock_and_a_semaphore_take_turns(t, server):
 
 
 def test_revoking_loses_no_id(t, server):
-    with server.client() as client:
+    with server.client(timeout=600000) as client:  # it is silent while they wait
         nodes = {path: write_lock(client, path) for path in ("/twice", "/rewritten", "/signalled")}
         running = [start(server, "revoke", path) for path in ("/twice", *nodes)]
         until("the requests", lambda: all(client.must("get", node)[1].version for node in nodes.values()))
         client.must("set", nodes["/rewritten"], b"newer")
         running[-1].send_signal(signal.SIGTERM)
-        with start(server, "elect", "-l", "/twice") as observer:
+        with start(server, "elect", "-l", "/twice") as observer, contextlib.ExitStack() as stack:
+            stack.callback(observer.terminate)
             t.eq([outcome(process)[0] for process in running][:-1], [1, 1, 1], "the statuses")
             if t.eq([client.must("get", node)[0] for node in nodes.values()], [b"writer", b"newer", b"writer"], "ids"):
                 t.ok(any("writer" in line for line in observer.stdout), "an observer that began meanwhile has the id")
-            observer.terminate()
 
 
 def test_kazoo_keeps_its_paths(t, server):
